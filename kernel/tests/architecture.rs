@@ -162,8 +162,27 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("slurm", &["kernel", "system", "durable", "apptainer"]),
     (
+        "client",
+        &[
+            "kernel",
+            "rear-proto",
+            "orchestrator",
+            "compose",
+            "system",
+            "durable",
+            "archive",
+            "volume-sync",
+            "driver",
+            "pod-files",
+            "worker",
+            "packages",
+            "daemon",
+        ],
+    ),
+    (
         "tombolo",
         &[
+            "client",
             "slurm",
             "durable",
             "packages",
@@ -309,6 +328,7 @@ const IO_CRATES: &[&str] = &[
     "virtual-node",
     "daemon",
     "slurm",
+    "client",
     "tombolo",
     "tombolo-sim",
     "benchmarks",
@@ -327,7 +347,7 @@ const NAMED_BY: &[(&str, &[&str])] = &[
     ("futures*", IO_CRATES),
     ("kube", &["kubernetes", "memory-cluster", "virtual-node"]),
     ("axum", &["daemon"]),
-    ("reqwest", &["tombolo"]),
+    ("reqwest", &["client", "tombolo"]),
     ("clap*", &["tombolo", "tombolo-sim", "benchmarks"]),
     ("indicatif", &["tombolo", "tombolo-sim"]),
     ("plotters*", &["simulations"]),
@@ -579,6 +599,28 @@ fn deciders_use_no_clock_disk_or_randomness() {
         for (at, line) in code(&text).take_while(|(_, line)| !line.contains("#[cfg(test)]")) {
             let forbidden = FORBIDDEN_WORDS.iter().find(|word| contains_word(line, word));
             assert_eq!(forbidden, None, "{path}:{at} must not name it: {line}");
+        }
+    }
+}
+
+#[test]
+fn the_command_line_names_no_path_of_the_api() {
+    for (path, text) in crate::sources::all(".rs").into_iter().filter(|(path, _)| path.starts_with("node/src/cli")) {
+        for (at, line) in code(&text) {
+            assert!(!line.contains("\"/v1"), "{path}:{at} must use a route of the client: {line}");
+        }
+    }
+}
+
+#[test]
+fn the_client_never_prints() {
+    // This file only asks which files the output goes to.
+    let is_checked = |path: &str| path.starts_with("node/client/") && path != "node/client/src/stamps.rs";
+    for (path, text) in crate::sources::all(".rs").into_iter().filter(|(path, _)| is_checked(path)) {
+        for (at, line) in code(&text).take_while(|(_, line)| !line.contains("mod tests {")) {
+            let words = ["print!", "println!", "eprint!", "eprintln!", "io::stdout", "io::stderr"];
+            let printing = words.iter().find(|word| contains_word(line, word));
+            assert_eq!(printing, None, "{path}:{at} must report an event instead: {line}");
         }
     }
 }

@@ -1,160 +1,19 @@
 //! Formats values for people, in table cells and in sentences.
 
-use std::{borrow::Cow, path::PathBuf};
-
+use client::names;
 use daemon::{
     api::schema::{
-        AllocationKind, AllocationStatus, Amounts, Condition, ContractState, FederationPhase, FederationState,
-        FlavourKind, GpuFault, GpuState, GpuVendor, Intent, Limits, LoanState, NodeRole, OwnZone, Partnership,
-        PeerRealm, Phase, PortProtocol, Position, ProposalKind, Rate, Registration, ReservationState, RunState,
-        Schedule, Silent, VolumeState, Workload, ZoneState, ZoneUser,
+        Condition, FederationPhase, FederationState, Intent, Limits, OwnZone, Phase, Position, Schedule, Silent,
+        Workload, ZoneUser,
     },
     clock,
 };
 use jiff::{Timestamp, Zoned, tz::TimeZone};
-use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId, Time};
-use serde_json::Value;
+use kernel::Time;
 
-use crate::{
-    names,
-    terminal::{self, BAD, DIM, GOOD, UNSETTLED},
-};
+use crate::terminal::{self, BAD, DIM, GOOD, UNSETTLED};
 
-/// Returns a number with its noun, in the singular or the plural.
-pub(crate) fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
-/// Lists as many names as a person reads, and counts the others.
-pub(crate) fn listed(names: &[String]) -> String {
-    const SHOWN: usize = 8;
-    let shown = names.iter().take(SHOWN).map(Cell::cell).collect::<Vec<_>>().join(", ");
-    if names.len() > SHOWN { format!("{shown} and {} more", names.len() - SHOWN) } else { shown }
-}
-
-pub(crate) fn listed_paths<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> String {
-    listed(&paths.into_iter().map(|path| path.display().to_string()).collect::<Vec<_>>())
-}
-
-/// A value that can be shown in a table cell.
-pub(crate) trait Cell {
-    /// Returns the text, with control characters escaped.
-    fn cell(&self) -> String;
-}
-
-/// Types whose `Display` never prints a control character.
-macro_rules! printed {
-    ($($kind:ty),*) => { $(impl Cell for $kind {
-        fn cell(&self) -> String {
-            self.to_string()
-        }
-    })* };
-}
-
-printed!(
-    u8,
-    u32,
-    u64,
-    usize,
-    Amounts,
-    AllocationId,
-    ContractId,
-    Digest,
-    DomainKey,
-    FederationId,
-    FlavourId,
-    IntentId,
-    Key,
-    NodeId
-);
-
-/// Enumerations of the API, whose unknown values may contain anything.
-macro_rules! named {
-    ($($kind:ident),*) => { $(impl Cell for $kind {
-        fn cell(&self) -> String {
-            self.name().cell()
-        }
-    })* };
-}
-
-named! {
-    AllocationKind, AllocationStatus, Condition, ContractState, FederationPhase, FlavourKind, GpuFault, GpuState,
-    GpuVendor, LoanState, NodeRole, Partnership, PeerRealm, Phase, PortProtocol, ProposalKind, Registration,
-    ReservationState, RunState, VolumeState, ZoneState
-}
-
-impl Cell for bool {
-    fn cell(&self) -> String {
-        if *self { "yes" } else { "no" }.to_owned()
-    }
-}
-
-impl Cell for str {
-    fn cell(&self) -> String {
-        terminal::escape_controls(self)
-    }
-}
-
-impl Cell for String {
-    fn cell(&self) -> String {
-        self.as_str().cell()
-    }
-}
-
-impl Cell for Cow<'_, str> {
-    fn cell(&self) -> String {
-        (**self).cell()
-    }
-}
-
-impl Cell for f64 {
-    /// Formats the number as JSON does.
-    fn cell(&self) -> String {
-        format!("{self:?}")
-    }
-}
-
-impl Cell for Value {
-    fn cell(&self) -> String {
-        match self {
-            Self::Null => none(),
-            Self::String(text) => text.cell(),
-            Self::Bool(_) | Self::Number(_) | Self::Array(_) | Self::Object(_) => self.to_string(),
-        }
-    }
-}
-
-impl Cell for Rate {
-    fn cell(&self) -> String {
-        format!("{} {}/{}", self.amount, self.currency, self.period.cell())
-    }
-}
-
-impl<T: Cell> Cell for Option<T> {
-    fn cell(&self) -> String {
-        self.as_ref().map_or_else(none, T::cell)
-    }
-}
-
-impl<T: Cell> Cell for Vec<T> {
-    fn cell(&self) -> String {
-        if self.is_empty() { none() } else { self.iter().map(T::cell).collect::<Vec<_>>().join(" ") }
-    }
-}
-
-/// Returns the placeholder for a missing value.
-fn none() -> String {
-    "-".to_owned()
-}
-
-/// Returns a number of bytes in the largest unit that it reaches, such as `1.5 GiB`.
-pub(crate) fn size(bytes: u64) -> String {
-    let units = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1_u64 << 10)];
-    match units.into_iter().find(|(_, unit)| bytes >= *unit) {
-        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
-        None => format!("{bytes} B"),
-    }
-}
+pub(crate) use client::text::{Cell, count, full_name, listed, none, short_node_id, size};
 
 /// Returns a number of bytes for a narrow column, in the form that options accept, such as `1.5Gi` or `300Mi`.
 pub(crate) fn short_size(bytes: u64) -> String {
@@ -194,12 +53,6 @@ pub(crate) fn ago(seconds: impl Into<Option<u64>>) -> String {
 /// Returns the first characters of an id.
 pub(crate) fn short_id(id: &impl Cell) -> String {
     id.cell().chars().take(terminal::SHORT_ID).collect()
-}
-
-/// Returns the name of a node, or the last characters of its id if it has none.
-pub(crate) fn short_node_id(node: &(impl Cell + ?Sized)) -> String {
-    let id = node.cell();
-    names::of(&id).unwrap_or_else(|| names::end_of(&id))
 }
 
 /// Lists federations by name, with the state of those that are not active.
@@ -339,9 +192,4 @@ pub(crate) fn provider(replica: &Workload) -> Option<String> {
 /// Says where the data of ended and removed replicas is.
 pub(crate) fn places_of_kept(intent: &Intent) -> Vec<String> {
     intent.kept.iter().map(|kept| names::in_text(&kept.text.cell())).collect()
-}
-
-/// Returns the name for a suggested command. It includes the user, since the node's owner may have an intent of the same name.
-pub(crate) fn full_name(intent: &Intent) -> String {
-    orchestrator::intent::full_name(&intent.name, intent.user).cell()
 }

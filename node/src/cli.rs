@@ -1,9 +1,10 @@
-//! The command line: arguments, and the function that runs each command.
+//! The command line: arguments, and the function that runs each command. The crate `client` does the work on files, and talks to
+//! the daemon.
 //!
 //! | folder | commands |
 //! |---|---|
 //! | `workloads` | `submit`, `job`, `intents`, `logs`, `exec`, `volume`, `stop` and the others that concern a workload |
-//! | `library` | `library`; and the local images and registry logins that workloads need |
+//! | `library` | `library` |
 //! | `lending` | `lend`, `join`, `pool`, `evict` |
 //! | `partners` | `partner`, `federator`, `zone`, `subscription`, `federation` |
 //! | `market` | `discover`, `reserve`, `flavours` and other trading by hand; `usage` |
@@ -15,24 +16,20 @@
 //!
 //! | folder | what the commands share |
 //! |---|---|
-//! | `arguments` | global options, amounts, and the help |
-//! | `client` | calls to the daemon's API, and completions from it |
+//! | `arguments` | global options, amounts, completions, and the help |
 //! | `output` | phrases, and the tables of `ps`, `status` and the other lists |
-//! | `packages` | stores and mounts the packages of a project |
-//! | `packing` | finds the files of inputs and mounts, and stores them in the library |
+//! | `locator.rs` | finds the daemon |
 //! | `system_node.rs` | the node of the system's service |
 
 mod access;
 mod arguments;
-mod client;
 mod lending;
 mod library;
+mod locator;
 mod maintenance;
 mod market;
 mod node;
 mod output;
-mod packages;
-mod packing;
 mod partners;
 mod process;
 mod sim;
@@ -54,8 +51,7 @@ use access::{
 };
 pub use arguments::global::Global;
 pub(crate) use arguments::global::{RoleArg, TableArgs, paths};
-use arguments::{docker_run, habits, help};
-use client::complete;
+use arguments::{complete, docker_run, habits, help};
 pub use exit::{Exit, WrongUsage};
 use lending::{evict, join, lend, pool};
 use maintenance::{
@@ -89,7 +85,8 @@ use workloads::{
     wait::{self, WaitArgs},
 };
 
-use crate::{cells, demo::DemoArgs, names, program, time_zone};
+use crate::{cells, demo::DemoArgs, program, time_zone};
+
 pub use crate::{exit, terminal};
 
 /// Join machines and clusters into one peer-to-peer pool of compute

@@ -5,7 +5,10 @@ use std::{
     process::ExitCode,
 };
 
+use client::error::{NoDaemon, is_closed};
 use daemon::api::schema::ApiError;
+
+pub use client::error::WrongUsage;
 
 /// The exit code for errors of Tombolo itself, in commands that otherwise end with the code of a program.
 pub(crate) const OWN_ERROR: u8 = 125;
@@ -29,16 +32,6 @@ pub enum Exit {
     Closed,
 }
 
-/// Wrong arguments that the argument parser can't detect.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct WrongUsage(pub String);
-
-/// No daemon is reachable.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct NoDaemon(pub(crate) String);
-
 /// A failure whose reason has been printed already.
 #[derive(Debug, thiserror::Error)]
 #[error("failed")]
@@ -58,12 +51,6 @@ impl OwnError {
     pub(crate) fn wrap(error: anyhow::Error) -> anyhow::Error {
         if error.is::<JobFailed>() || is_closed(&error) { error } else { Self(one_line(&error)).into() }
     }
-}
-
-/// Returns whether the reader of the output has closed it.
-pub(crate) fn is_closed(error: &anyhow::Error) -> bool {
-    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
-    causes.any(|cause| cause.kind() == io::ErrorKind::BrokenPipe)
 }
 
 impl Exit {

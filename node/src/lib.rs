@@ -14,7 +14,7 @@ pub mod cli;
 pub mod demo;
 pub mod exit;
 pub mod log_filter;
-mod names;
+
 pub mod program;
 pub mod sandbox;
 mod signals;

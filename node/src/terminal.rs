@@ -18,7 +18,8 @@ use tokio::sync::oneshot;
 mod progress;
 mod table;
 
-pub(crate) use progress::{ReportedTransfer, stream, transfer};
+pub use client::text::escape_controls;
+pub(crate) use progress::{Console, ReportedTransfer};
 pub use table::{Narrowing, table};
 pub(crate) use table::{SHORT_ID, lines as table_lines};
 
@@ -99,18 +100,6 @@ pub fn clear() -> io::Result<()> {
     write!(anstream::stdout().lock(), "\x1b[2J\x1b[H")
 }
 
-/// Escapes control characters and text direction marks in text from others. Otherwise a provider could use a log line
-/// or a reason to move the cursor, change colours or the window title, or reverse text on the user's terminal.
-pub fn escape_controls(text: &str) -> String {
-    let mut clean = String::with_capacity(text.len());
-    for c in text.chars() {
-        // U+202A to U+202E and U+2066 to U+2069 change the text direction.
-        let is_harmful = c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if is_harmful && c != '\t' { clean.extend(c.escape_unicode()) } else { clean.push(c) }
-    }
-    clean
-}
-
 /// Line width of a terminal that doesn't state its own.
 const USUAL_WIDTH: usize = 80;
 
@@ -143,22 +132,4 @@ pub async fn closed() -> io::Error {
         future::pending::<()>().await;
     }
     io::ErrorKind::BrokenPipe.into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn control_characters_are_escaped_for_the_terminal() {
-        for (text, shown) in [
-            ("plain, ünïcode 🏖\tand tabs", "plain, ünïcode 🏖\tand tabs"),
-            ("\x1b[2J\x1b]0;owned\x07", "\\u{1b}[2J\\u{1b}]0;owned\\u{7}"),
-            ("one\r\ntwo", "one\\u{d}\\u{a}two"),
-            ("\u{9b}31m", "\\u{9b}31m"),
-            ("\u{202e}txt.exe", "\\u{202e}txt.exe"),
-        ] {
-            assert_eq!(escape_controls(text), shown);
-        }
-    }
 }

@@ -1,12 +1,8 @@
-//! HTTP client of the local daemon's API.
+//! Sends requests to a daemon's API. Every call, stream and upgrade takes its address and token from the client's [`Endpoint`].
 
-pub(super) mod api_path;
-pub(super) mod blob_writer;
-pub(super) mod complete;
+pub(crate) mod blob_writer;
 mod hanging;
-pub(super) mod patient;
-pub(super) mod response;
-pub(super) mod stamps;
+pub(crate) mod patient;
 mod version;
 
 use std::{
@@ -14,52 +10,84 @@ use std::{
     io::{Cursor, Read},
     os::unix::fs::PermissionsExt as _,
     path::Path,
+    sync::Arc,
     time::Duration,
 };
 
 use anyhow::Context as _;
-use daemon::{
-    api::schema::{ApiError, Partner, names::with_partners},
-    data_dir::DataDir,
-    system,
-};
+use daemon::api::schema::{ApiError, names::with_partners};
 use futures::{Stream, StreamExt as _, stream};
 use reqwest::{Body, Method, RequestBuilder, StatusCode, Url};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-pub(super) use self::hanging::{OUTAGE_LIMIT, Unresponsive};
-pub(super) use self::version::VersionMismatch;
 use self::{
     hanging::{stay_awake, until_hung},
     version::VersionCheck,
 };
-use super::{Global, exit::NoDaemon, names, terminal};
-use api_path::ApiPath;
+use crate::{
+    Reporter,
+    error::{NoDaemon, Unresponsive},
+    events::{Activity, Event},
+    names,
+    routes::{self, ApiPath, Route},
+};
 
 /// Size of the parts in which files are sent.
 const CHUNK: usize = 256 * 1024;
 /// Time for reading a table. The daemon itself waits for at most 30 s, such as for changes.
 const READ_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// Time for each response to `doctor` and `debug`, which must end although the daemon hangs.
-pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Holds the daemon's address and API token.
+/// Where an API is, and how to use it.
 #[derive(Clone)]
-pub(crate) struct Client {
+pub struct Endpoint {
+    /// The paths of all routes are appended to this address, which has a host and may have a path.
+    pub base: Url,
+    pub token: String,
+    /// The message for a request that the token doesn't allow, if it should replace the daemon's.
+    pub denial: Option<String>,
+}
+
+/// Finds a daemon, and knows the commands that messages about it suggest.
+pub trait Locator: Send + Sync {
+    /// Returns the daemon's present endpoint, which may change when it restarts.
+    fn locate(&self) -> anyhow::Result<Endpoint>;
+
+    /// Returns the command that starts the daemon; `None` if it is only known by its address.
+    fn start_command(&self) -> Option<String> {
+        None
+    }
+
+    fn restart_command(&self) -> Option<String> {
+        None
+    }
+
+    /// Adds the options to a command that make it reach the same daemon.
+    fn command(&self, command: &str) -> String {
+        command.to_owned()
+    }
+}
+
+impl Locator for Endpoint {
+    fn locate(&self) -> anyhow::Result<Endpoint> {
+        Ok(self.clone())
+    }
+}
+
+/// A client of one daemon.
+#[derive(Clone)]
+pub struct Client {
     http: reqwest::Client,
-    base: Url,
-    token: String,
-    /// Whether this user only belongs to the group of the system's node.
-    is_shared: bool,
+    endpoint: Endpoint,
+    pub locator: Arc<dyn Locator>,
+    pub(crate) reporter: Arc<dyn Reporter>,
     /// `None` if a daemon of any version will do.
     version_check: Option<VersionCheck>,
 }
 
 /// The body of a response, for a thread that may block.
-pub(crate) struct BlockingBody {
+pub struct BlockingBody {
     client: Client,
     response: reqwest::Response,
     piece: Cursor<Vec<u8>>,
@@ -81,121 +109,90 @@ impl Read for BlockingBody {
     }
 }
 
-/// Returns the token that the user has set instead of the node's.
-fn own_token() -> Option<String> {
-    std::env::var("TOMBOLO_TOKEN").ok().map(|token| token.trim().to_owned()).filter(|token| !token.is_empty())
+/// Reads a response into its type of the API's schema.
+///
+/// # Errors
+/// If a field is missing that every daemon sends.
+pub fn read<T: DeserializeOwned>(response: &Value) -> anyhow::Result<T> {
+    T::deserialize(response).context("unexpected response from the daemon")
 }
 
 impl Client {
-    /// Finds the daemon's address in the data directory, unless `--api` gives it. Requests fail if it has another version.
-    pub(crate) fn find(global: &Global) -> anyhow::Result<Self> {
-        Ok(Self { version_check: Some(VersionCheck::new(global)), ..Self::find_any_version(global)? })
-    }
-
-    /// Finds the daemon for the commands that start, stop or examine it, which must work whatever its version is.
-    pub(super) fn find_any_version(global: &Global) -> anyhow::Result<Self> {
-        if let Some(shared) = global.shared_node() {
-            return Self::of_system(shared);
-        }
-        let data = global.data_dir();
-        let fallback = global.fallback_api();
-        let base = match global.api().or(fallback.as_deref()) {
-            Some(api) if api.contains("://") => api.trim_end_matches('/').to_owned(),
-            Some(api) => format!("http://{api}"),
-            None => data.read_api_address()?.ok_or_else(|| {
-                let start = super::system_node::start_command(global);
-                if global.means_system() {
-                    return NoDaemon(format!("the system's node is stopped: start it with `{start}`"));
-                }
-                let dir = data.path().display();
-                let user = std::env::var("SUDO_USER").ok().filter(|_| !data.has_node().unwrap_or(true));
-                if let Some(user) = user {
-                    return NoDaemon(format!(
-                        "the user root has no node in {dir}: leave out `sudo` to use the node owned by {user}"
-                    ));
-                }
-                NoDaemon(format!(
-                    "no daemon is running on {dir}: start one with `{start}`, or choose another --data-dir"
-                ))
-            })?,
-        };
-        let base = Url::parse(&base)
-            .ok()
-            .filter(Url::has_host)
-            .with_context(|| format!("{base} is not a valid daemon address"))?;
-        let token = match own_token() {
-            Some(token) => token,
-            None => data.token()?.to_string(),
-        };
-        Self::new(base, token, false)
-    }
-
-    /// Connects to the daemon of a data directory with the node's own token, whatever the options and variables say.
-    pub(super) fn of_owner(data: &DataDir) -> Option<Self> {
-        let base = Url::parse(&data.read_api_address().ok()??).ok().filter(Url::has_host)?;
-        Self::new(base, data.token().ok()?.to_string(), false).ok()
-    }
-
-    pub(super) fn address(&self) -> &str {
-        self.base.as_str().trim_end_matches('/')
-    }
-
-    fn new(base: Url, token: String, is_shared: bool) -> anyhow::Result<Self> {
+    /// Finds a daemon. Requests fail if it has another version.
+    pub fn new(locator: impl Locator + 'static, reporter: impl Reporter + 'static) -> anyhow::Result<Self> {
         // Use no proxy from the environment: it would receive the token, and could not reach this machine anyway.
         let http = reqwest::Client::builder().no_proxy().connect_timeout(Duration::from_secs(5)).build()?;
-        Ok(Self { http, base, token, is_shared, version_check: None })
+        Ok(Self {
+            http,
+            endpoint: locator.locate()?,
+            version_check: Some(VersionCheck { restart: locator.restart_command() }),
+            locator: Arc::new(locator),
+            reporter: Arc::new(reporter),
+        })
     }
 
-    /// Finds the system's node, which members of its group may use.
-    fn of_system(folder: &Path) -> anyhow::Result<Self> {
-        let read = |name| {
-            let join = "join the node's group with `sudo adduser $USER tombolo`, and log in again";
-            fs::read_to_string(folder.join(name))
-                .with_context(|| format!("this user doesn't have permission to use the system's node; {join}"))
-        };
-        let base = Url::parse(read(system::ADDRESS)?.trim())?;
-        match own_token() {
-            Some(token) => Self::new(base, token, false),
-            None => Self::new(base, read(system::TOKEN)?.trim().to_owned(), true),
-        }
+    /// Accepts a daemon of any version, as the commands that start, stop or examine it must.
+    pub fn of_any_version(self) -> Self {
+        Self { version_check: None, ..self }
+    }
+
+    /// Finds the daemon again, since it may have restarted on another port.
+    pub(crate) fn relocate(&self) -> anyhow::Result<Self> {
+        Ok(Self { endpoint: self.locator.locate()?, ..self.clone() })
+    }
+
+    pub fn step(&self, text: &str) {
+        self.reporter.report(Event::Step(text));
+    }
+
+    pub fn note(&self, text: &str) {
+        self.reporter.report(Event::Note(text));
+    }
+
+    pub fn warn(&self, text: &str) {
+        self.reporter.report(Event::Warning(text));
+    }
+
+    pub fn address(&self) -> &str {
+        self.endpoint.base.as_str().trim_end_matches('/')
     }
 
     /// Sends a GET request.
-    pub(crate) async fn get(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
+    pub async fn get(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
         tokio::select! {
-            response = self.send(self.request(Method::GET, path)) => response,
+            response = self.send(self.request(Method::GET, path)?) => response,
             () = stay_awake(READ_TIMEOUT) => Err(Unresponsive(READ_TIMEOUT).into()),
         }
     }
 
     /// Sends a GET request and reads the response into its type of the API's schema.
-    pub(crate) async fn read<T: DeserializeOwned>(&self, path: impl Into<ApiPath>) -> anyhow::Result<T> {
-        response::read(&self.get(path).await?)
+    pub async fn read<T: DeserializeOwned, B>(&self, route: Route<T, B>) -> anyhow::Result<T> {
+        read(&self.get(route).await?)
     }
 
     /// Sends a POST request with a JSON body.
-    pub(crate) async fn post(&self, path: impl Into<ApiPath>, body: &impl Serialize) -> anyhow::Result<Value> {
-        self.send(self.request(Method::POST, path).json(body)).await
+    pub async fn post<T, B: Serialize>(&self, path: Route<T, B>, body: &B) -> anyhow::Result<Value> {
+        self.send(self.request(Method::POST, path)?.json(body)).await
     }
 
     /// Sends a POST request with an empty body, for calls whose path says everything.
-    pub(crate) async fn post_empty(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
-        self.post(path, &json!({})).await
+    pub async fn post_empty(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
+        self.send(self.request(Method::POST, path)?.json(&json!({}))).await
     }
 
     /// Sends a PUT request with a JSON body.
-    pub(crate) async fn put(&self, path: impl Into<ApiPath>, body: &impl Serialize) -> anyhow::Result<Value> {
-        self.send(self.request(Method::PUT, path).json(body)).await
+    pub async fn put<T, B: Serialize>(&self, path: Route<T, B>, body: &B) -> anyhow::Result<Value> {
+        self.send(self.request(Method::PUT, path)?.json(body)).await
     }
 
     /// Sends a DELETE request.
-    pub(crate) async fn delete(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
-        self.send(self.request(Method::DELETE, path)).await
+    pub async fn delete(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
+        self.send(self.request(Method::DELETE, path)?).await
     }
 
     /// Sends a POST request with raw bytes.
-    pub(crate) async fn upload(&self, path: impl Into<ApiPath>, bytes: Vec<u8>) -> anyhow::Result<Value> {
-        self.send(self.request(Method::POST, path).body(bytes)).await
+    pub async fn upload(&self, path: impl Into<ApiPath>, bytes: Vec<u8>) -> anyhow::Result<Value> {
+        self.send(self.request(Method::POST, path)?.body(bytes)).await
     }
 
     /// Sends a POST request with the bytes of a file.
@@ -203,21 +200,21 @@ impl Client {
         let cannot = || format!("cannot read {}", file.display());
         let open = tokio::fs::File::open(file).await.with_context(cannot)?;
         let length = open.metadata().await.with_context(cannot)?.len();
-        let bar = terminal::transfer(&file.display().to_string(), length);
+        let bar = self.reporter.begin(Activity::Transfer { name: &file.display().to_string(), bytes: length });
         let chunks = stream::try_unfold((open, bar.clone()), async |(mut open, bar)| {
             let mut chunk = vec![0; CHUNK];
             let count = open.read(&mut chunk).await?;
             chunk.truncate(count);
-            bar.inc(count as u64);
+            bar.advance(count as u64);
             Ok::<_, std::io::Error>((count > 0).then_some((chunk, (open, bar))))
         });
-        let mut request = self.request(Method::POST, path).body(Body::wrap_stream(chunks));
+        let mut request = self.request(Method::POST, path)?.body(Body::wrap_stream(chunks));
         // The daemon makes room for that much. Files of /proc have the length 0, although they have content.
         if length > 0 {
             request = request.header(reqwest::header::CONTENT_LENGTH, length);
         }
         let response = self.send(request).await;
-        bar.finish_and_clear();
+        bar.finish();
         response
     }
 
@@ -227,23 +224,23 @@ impl Client {
         path: impl Into<ApiPath>,
         pieces: impl Stream<Item = Vec<u8>> + Send + 'static,
     ) -> anyhow::Result<Value> {
-        self.send(self.request(Method::POST, path).body(Body::wrap_stream(pieces.map(Ok::<_, std::io::Error>)))).await
+        self.send(self.request(Method::POST, path)?.body(Body::wrap_stream(pieces.map(Ok::<_, std::io::Error>)))).await
     }
 
     /// Sends a GET request whose response is bytes.
     async fn open(&self, path: impl Into<ApiPath>) -> anyhow::Result<reqwest::Response> {
-        self.accepted(self.request(Method::GET, path)).await
+        self.accepted(self.request(Method::GET, path)?).await
     }
 
     /// Sends a GET request with the headers of an upgrade, and returns the connection.
-    pub(crate) async fn upgrade(
+    pub async fn upgrade(
         &self,
-        path: ApiPath,
+        path: impl Into<ApiPath>,
         headers: impl IntoIterator<Item = (&'static str, String)>,
     ) -> anyhow::Result<reqwest::Upgraded> {
         // Such a request starts a program.
         self.check_version().await?;
-        let request = self.request(Method::GET, path);
+        let request = self.request(Method::GET, path)?;
         let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
         self.accepted(request)
             .await?
@@ -263,33 +260,36 @@ impl Client {
     }
 
     /// Returns the response to a GET request, for a thread that may block.
-    pub(crate) async fn reader(&self, path: impl Into<ApiPath>) -> anyhow::Result<BlockingBody> {
+    pub async fn reader(&self, path: impl Into<ApiPath>) -> anyhow::Result<BlockingBody> {
         Ok(BlockingBody { client: self.clone(), response: self.open(path).await?, piece: Cursor::default() })
     }
 
     /// Sends a GET request whose response is text.
-    pub(crate) async fn text(&self, path: impl Into<ApiPath>) -> anyhow::Result<String> {
-        let request = self.request(Method::GET, path);
+    pub async fn text(&self, path: impl Into<ApiPath>) -> anyhow::Result<String> {
+        let request = self.request(Method::GET, path)?;
         let response = self.exchange(request).await?;
         Ok(response.error_for_status()?.text().await?)
     }
 
     /// Writes the response to a GET request to a file.
-    pub(crate) async fn download(&self, path: impl Into<ApiPath>, file: &Path) -> anyhow::Result<()> {
+    pub async fn download(&self, path: impl Into<ApiPath>, file: &Path) -> anyhow::Result<()> {
         let mut response = self.open(path).await?;
         let cannot = || format!("cannot write {}", file.display());
         // An older file stays until the new one is whole.
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let part = tempfile::NamedTempFile::new_in(folder).with_context(cannot)?;
         let mut target = tokio::fs::File::from_std(part.reopen().with_context(cannot)?);
-        let bar = terminal::transfer(&file.display().to_string(), response.content_length().unwrap_or_default());
+        let bar = self.reporter.begin(Activity::Transfer {
+            name: &file.display().to_string(),
+            bytes: response.content_length().unwrap_or_default(),
+        });
         while let Some(bytes) =
             self.unless_hung(response.chunk()).await?.context("the daemon's response was cut off")?
         {
             target.write_all(&bytes).await.with_context(cannot)?;
-            bar.inc(bytes.len() as u64);
+            bar.advance(bytes.len() as u64);
         }
-        bar.finish_and_clear();
+        bar.finish();
         target.sync_all().await.with_context(cannot)?;
         // Temporary files are private, and this one is like any other.
         let mode = fs::metadata(file).map_or(0o644, |old| old.permissions().mode());
@@ -298,45 +298,46 @@ impl Client {
     }
 
     /// Returns whether the daemon has something at a path.
-    pub(crate) async fn has(&self, path: impl Into<ApiPath>) -> anyhow::Result<bool> {
-        let request = self.request(Method::HEAD, path);
+    pub async fn has(&self, path: impl Into<ApiPath>) -> anyhow::Result<bool> {
+        let request = self.request(Method::HEAD, path)?;
         let response = self.exchange(request).await?;
         Ok(response.status().is_success())
     }
 
     /// Fails if the daemon has another version. Only asks it if no response has told that yet.
-    pub(super) async fn check_version(&self) -> anyhow::Result<()> {
+    pub async fn check_version(&self) -> anyhow::Result<()> {
         match self.version_check.as_ref().filter(|_| VersionCheck::is_due()) {
-            Some(check) => Ok(check.apply(&self.execute(self.request(Method::GET, "/healthz")).await?)?),
+            Some(check) => Ok(check.apply(&self.execute(self.request(Method::GET, routes::health())?).await?)?),
             None => Ok(()),
         }
     }
 
     /// Learns the names of nodes, for tables and stories. Supernodes of partners are called like their domain.
-    pub(crate) async fn learn_names(&self) {
-        let (own, partners) = tokio::join!(self.read("/v1/domain/names"), self.read::<Vec<Partner>>("/v1/partners"));
+    pub async fn learn_names(&self) {
+        let (own, partners) = tokio::join!(self.read(routes::names()), self.read(routes::partners()));
         names::set(with_partners(own.unwrap_or_default(), partners.unwrap_or_default()));
     }
 
     /// Returns the address of the dashboard, with a fragment that only the browser sees.
-    pub(crate) fn link(&self, fragment: &str) -> String {
-        format!("{}#{fragment}", self.base)
+    pub fn link(&self, fragment: &str) -> String {
+        format!("{}#{fragment}", self.endpoint.base)
     }
 
     /// Returns the port of the API.
-    pub(crate) fn port(&self) -> u16 {
-        self.base.port_or_known_default().unwrap_or_default()
+    pub fn port(&self) -> u16 {
+        self.endpoint.base.port_or_known_default().unwrap_or_default()
     }
 
-    fn request(&self, method: Method, path: impl Into<ApiPath>) -> RequestBuilder {
-        self.http.request(method, path.into().to_url(&self.base)).bearer_auth(&self.token)
+    fn request(&self, method: Method, path: impl Into<ApiPath>) -> anyhow::Result<RequestBuilder> {
+        let Endpoint { base, token, .. } = &self.endpoint;
+        Ok(self.http.request(method, path.into().to_url(base)?).bearer_auth(token))
     }
 
     fn unless_hung<T>(&self, step: impl Future<Output = T>) -> impl Future<Output = Result<T, Unresponsive>> {
         Box::pin(async move {
             tokio::select! {
                 result = step => Ok(result),
-                hung = until_hung(|| self.request(Method::GET, "/v1/daemon")) => Err(hung),
+                hung = until_hung(|| self.request(Method::GET, routes::daemon()), &*self.reporter) => Err(hung),
             }
         })
     }
@@ -383,10 +384,10 @@ impl Client {
         if status.is_success() {
             return Ok(value);
         }
-        if self.is_shared && status == StatusCode::FORBIDDEN {
-            // `shell-words` would leave a pattern such as `{a,b}` for the shell to expand.
-            let words: Vec<_> = std::env::args().skip(1).map(|word| worker::command::quoted(&word)).collect();
-            anyhow::bail!("only the owner of the system's node may do this: run `sudo tombolo {}`", words.join(" "));
+        if let Some(denial) = &self.endpoint.denial
+            && status == StatusCode::FORBIDDEN
+        {
+            anyhow::bail!("{denial}");
         }
         Err(ApiError::read(status, &value).into())
     }

@@ -10,8 +10,8 @@
 //! | `versions.rs` | decides which of two versions gets a name; keeps earlier ones |
 
 mod repositories;
-pub(super) mod staging;
-pub(super) mod versions;
+pub(crate) mod staging;
+pub(crate) mod versions;
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
@@ -30,20 +30,20 @@ use self::{
     staging::{Staging, move_file},
     versions::{Rules, Verdict},
 };
-use crate::cli::cells::Cell as _;
+use crate::text::Cell as _;
 
 /// The most files that a note names, so that it fits on a screen.
-pub(super) const NAMED: usize = 20;
+pub(crate) const NAMED: usize = 20;
 /// All permissions of the owner.
 const OWNER: u32 = 0o700;
 
 /// Brings the files of one workload home, in batches: [`Self::stage`] takes each entry, and [`Self::finish`] ends the batch.
-pub(super) struct Delivery {
-    pub(super) rules: Rules,
+pub(crate) struct Delivery {
+    pub(crate) rules: Rules,
     /// The workload's name.
     name: String,
     /// The end of the name of a file that goes beside another.
-    pub(super) suffix: String,
+    pub(crate) suffix: String,
     home: Option<PathBuf>,
     staging: Staging,
     /// The batch, by the existing folders that it goes to.
@@ -51,7 +51,7 @@ pub(super) struct Delivery {
     /// What the batch deletes, by folder and name.
     deleted: BTreeMap<(PathBuf, PathBuf), Option<Digest>>,
     failures: Vec<anyhow::Error>,
-    pub(super) report: Report,
+    pub(crate) report: Report,
 }
 
 /// The entries that go to one folder.
@@ -77,14 +77,14 @@ struct Merge<'a> {
 
 /// How the user's folders differ from those of the workload.
 #[derive(Debug, Default)]
-pub(super) struct Report {
+pub(crate) struct Report {
     /// The files whose earlier versions were moved, and where those of each folder went.
     replaced: Vec<PathBuf>,
     earlier: BTreeMap<PathBuf, PathBuf>,
     /// The files that were moved there because the workload has deleted them.
     deleted: BTreeSet<PathBuf>,
     /// The files that went beside others with their name.
-    pub(super) beside: Vec<PathBuf>,
+    pub(crate) beside: Vec<PathBuf>,
     set_aside: BTreeSet<PathBuf>,
     /// The steps that get the commits out of each repository that was set aside.
     steps: BTreeSet<Vec<String>>,
@@ -94,7 +94,7 @@ pub(super) struct Report {
 
 impl Delivery {
     /// Prepares for a workload that `began` at a time.
-    pub(super) fn new(name: String, id: IntentId, began: Time) -> Self {
+    pub(crate) fn new(name: String, id: IntentId, began: Time) -> Self {
         let (staging, trees, deleted, failures, report) = Default::default();
         let rules = Rules { id, began, is_source: false };
         let home = std::env::home_dir();
@@ -106,7 +106,7 @@ impl Delivery {
     ///
     /// # Errors
     /// If its content can't be read.
-    pub(super) fn stage(&mut self, place: &Place, entry: Entry<'_>) -> anyhow::Result<()> {
+    pub(crate) fn stage(&mut self, place: &Place, entry: Entry<'_>) -> anyhow::Result<()> {
         match self.unpack(place, entry) {
             Err(error) if is_unreadable(&error) => return Err(error.into()),
             unpacked => self.failures.extend(unpacked.with_context(|| cannot_write(&place.path())).err()),
@@ -115,7 +115,7 @@ impl Delivery {
     }
 
     /// Takes a file or a link that the workload has deleted, with the digest that it was `sent` with, or a folder without one.
-    pub(super) fn stage_deleted(&mut self, place: &Place, sent: Option<Digest>) {
+    pub(crate) fn stage_deleted(&mut self, place: &Place, sent: Option<Digest>) {
         if place.name.file_name().is_some()
             && place.harmless(&Kind::File, self.rules.id, self.home.as_deref()).top.is_none()
         {
@@ -194,7 +194,7 @@ impl Delivery {
     }
 
     /// Forgets the batch, and removes the temporary folders.
-    pub(super) fn abandon(&mut self) {
+    pub(crate) fn abandon(&mut self) {
         self.trees.clear();
         self.deleted.clear();
         self.failures.clear();
@@ -205,7 +205,7 @@ impl Delivery {
     ///
     /// # Errors
     /// If some entries can't be written. All the others are.
-    pub(super) fn finish(&mut self, is_provisional: bool) -> anyhow::Result<()> {
+    pub(crate) fn finish(&mut self, is_provisional: bool) -> anyhow::Result<()> {
         for ((folder, name), sent) in std::mem::take(&mut self.deleted).into_iter().rev() {
             let deleted = self.delete(&folder, &name, sent);
             self.failures.extend(deleted.with_context(|| format!("cannot move {}", folder.join(name).display())).err());
@@ -361,7 +361,7 @@ impl Delivery {
 }
 
 impl Report {
-    pub(super) fn notes(&self) -> Vec<String> {
+    pub(crate) fn notes(&self) -> Vec<String> {
         let earlier = list("to", self.earlier.values(), NAMED).unwrap_or_default();
         let notes = [
             list("moved your earlier version of", &self.replaced, 3).map(|moved| format!("{moved} {earlier}")),
@@ -384,12 +384,12 @@ fn is_unreadable(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::BrokenPipe || error.get_ref().is_some_and(|cause| cause.is::<Unreadable>())
 }
 
-pub(super) fn cannot_write(path: &Path) -> String {
+pub(crate) fn cannot_write(path: &Path) -> String {
     format!("cannot write {}", path.display())
 }
 
 /// Returns a sentence that ends with up to `named` paths; `None` if there are none.
-pub(super) fn list(start: &str, paths: impl IntoIterator<Item = impl AsRef<Path>>, named: usize) -> Option<String> {
+pub(crate) fn list(start: &str, paths: impl IntoIterator<Item = impl AsRef<Path>>, named: usize) -> Option<String> {
     let mut paths = paths.into_iter();
     let mut names: Vec<_> = paths.by_ref().take(named).map(|path| path.as_ref().to_string_lossy().cell()).collect();
     names.extend(Some(paths.count()).filter(|more| *more > 0).map(|more| format!("and {more} more")));

@@ -1,41 +1,41 @@
-//! `tombolo library publish`: stores local files as a revision.
+//! Stores local files as a revision of the library, and writes a revision's files to a folder.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    io::BufReader,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use daemon::api::schema::{CheckRevisionBody, FolderParts, LibraryFile, PublishBody, Revision, Uploaded};
+use archive::{Destination, Kind};
+use daemon::api::schema::{CheckRevisionBody, Fetched, FolderParts, LibraryFile, PublishBody, RevisionBody, Uploaded};
 use kernel::Digest;
 use rear_proto::library::MAX_BLOBS;
+use serde_json::Value;
 
-use super::{PublishArgs, release_body};
-use crate::cli::{
-    Global,
-    cells::{count, listed_paths, size},
-    client::{
-        Client,
-        api_path::ApiPath,
-        response::{print_confirmation, read},
-        stamps::{Links, Stamps},
-    },
+use crate::{
+    Client,
     packing::{
         decisions::{Undecided, with_decisions},
         listing::{File, Listing, Purpose, RULES, Source, Walk},
         parts::{self, MAX_PLAIN_FILES},
         upload,
     },
-    terminal,
+    read, routes,
+    stamps::{Links, Stamps},
+    text::{listed_paths, size},
 };
 
 /// The most parts of a revision, which also has a manifest and its configuration.
 const MAX_PARTS: usize = MAX_BLOBS - 2;
 
-pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow::Result<()> {
-    let PublishArgs { revision, paths, release, about } = args;
+/// Stores the files at some paths as a draft. Returns the daemon's response, and the number of files.
+pub async fn publish(client: &Client, revision: &RevisionBody, paths: &[PathBuf]) -> anyhow::Result<(Value, usize)> {
     let mut found = Vec::new();
     let mut left_out = Vec::new();
-    for listing in
-        with_decisions(|undecided| paths.iter().map(|path| list(path, undecided)).collect::<anyhow::Result<Vec<_>>>())?
-    {
+    for listing in with_decisions(&*client.reporter, |undecided| {
+        paths.iter().map(|path| list(path, undecided)).collect::<anyhow::Result<Vec<_>>>()
+    })? {
         for file in listing.files.into_iter().filter(|file| !file.is_folder) {
             ensure!(
                 !file.is_link(),
@@ -51,14 +51,14 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
         bail!("there are no files in {}", paths[0].display());
     }
     if !left_out.is_empty() {
-        terminal::eprint_line(&format!("note: left out {}", listed_paths(&left_out)));
+        client.note(&format!("left out {}", listed_paths(&left_out)));
     }
-    let files = count(found.len(), "file");
+    let files = found.len();
     let is_packed = found.len() > MAX_PLAIN_FILES;
     // The names in archives needn't follow the rules of manifests.
     let names = found.iter().take(if is_packed { 1 } else { MAX_PLAIN_FILES }).map(|(_, name)| name.clone()).collect();
     let body = CheckRevisionBody { item: revision.item.clone(), revision: revision.revision.clone(), files: names };
-    client.post("/v1/library/check", &body).await?;
+    client.post(routes::check_revision(), &body).await?;
 
     // A release can't be corrected, so nothing is published if a file changes meanwhile.
     let stamps = Stamps::take(found.iter().map(|(path, _)| path), Links::Followed);
@@ -74,16 +74,7 @@ pub(super) async fn publish(global: &Global, client: &Client, args: PublishArgs)
         archives,
         attributes,
     };
-    let mut response = client.post("/v1/library/revisions", &body).await?;
-    if release {
-        response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
-    }
-    let state = if release { "released" } else { "stored as a draft" };
-    // The size in the list includes the manifest, and counts equal files once.
-    let listed: Vec<Revision> = client.read("/v1/library").await?;
-    let stored = listed.iter().find(|other| other.item == revision.item && other.revision == revision.revision);
-    let size = stored.map(|stored| format!(", {}", size(stored.bytes))).unwrap_or_default();
-    print_confirmation(global, &response, &format!("{revision} {state}: {files}{size}"))
+    Ok((client.post(routes::publish_revision(), &body).await?, files))
 }
 
 /// Stores each file as a blob of its own, as container tools and Hugging Face's clients expect.
@@ -132,10 +123,10 @@ async fn store(client: &Client, path: &Path) -> anyhow::Result<Digest> {
     let file = path.to_owned();
     let reading = move || Digest::of_content(std::fs::File::open(file)?);
     let digest = tokio::task::spawn_blocking(reading).await?.with_context(cannot)?;
-    if client.has(ApiPath::from("/v1/library/blobs").push_name("DIGEST", &digest.to_string())?).await? {
+    if client.has(routes::blob(digest)).await? {
         return Ok(digest);
     }
-    let uploaded: Uploaded = read(&client.upload_file("/v1/library/blobs", path).await?)?;
+    let uploaded: Uploaded = read(&client.upload_file(routes::blobs(), path).await?)?;
     // A write through a memory mapping may leave a file's times as they are.
     ensure!(uploaded.digest == digest, changed_meanwhile(&[path.to_owned()]));
     Ok(digest)
@@ -169,4 +160,53 @@ fn list(path: &Path, undecided: &mut Undecided) -> anyhow::Result<Listing> {
     let mut walk = Walk::new(Purpose::Mount, true, undecided);
     walk.add_source(&Source::new(root, name.into()))?;
     walk.finish()
+}
+
+/// Copies a revision to the node.
+pub async fn fetch(client: &Client, revision: &RevisionBody) -> anyhow::Result<()> {
+    loop {
+        let Fetched { bytes, present_bytes } = read(&client.post(routes::fetch_revision(), revision).await?)?;
+        if present_bytes >= bytes {
+            return Ok(());
+        }
+        let RevisionBody { item, revision, .. } = revision;
+        client.step(&format!("copying {item}:{revision}: {} of {}", size(present_bytes), size(bytes)));
+    }
+}
+
+/// Writes the files of a revision that the node has, and returns their number.
+pub async fn write(client: &Client, revision: &RevisionBody, to: &Path) -> anyhow::Result<usize> {
+    let FolderParts { files, archives, .. } = read(&client.post(routes::revision_parts(), revision).await?)?;
+    for LibraryFile { name, digest } in &files {
+        // The daemon has checked the names: they have neither `..` nor empty parts.
+        let path = to.join(name);
+        if let Some(folder) = path.parent() {
+            fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+        }
+        client.download(routes::blob(digest), &path).await?;
+    }
+    let mut written = files.len();
+    for digest in archives {
+        written += unpack(client, digest, to.to_owned()).await?;
+    }
+    Ok(written)
+}
+
+/// Writes the files of an archive, and returns their number.
+async fn unpack(client: &Client, archive: Digest, to: PathBuf) -> anyhow::Result<usize> {
+    let bytes = BufReader::with_capacity(256 << 10, client.reader(routes::blob(archive)).await?);
+    let unpacking = move || {
+        fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
+        let mut destination = Destination::open(&to)?;
+        let mut files = 0;
+        archive::read(bytes, |entry| {
+            let path = to.join(&entry.path);
+            // `library publish` stores no links, and those of a partner could lead anywhere.
+            ensure!(matches!(entry.kind, Kind::File | Kind::Folder), "{} is not a regular file", path.display());
+            files += usize::from(entry.kind == Kind::File);
+            destination.write(entry).with_context(|| format!("cannot write {}", path.display()))
+        })?;
+        Ok(files)
+    };
+    tokio::task::spawn_blocking(unpacking).await?
 }

@@ -19,7 +19,6 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use clap::Args;
 use compose::Build;
 use daemon::api::schema::{LocalImages, LocalImagesBody};
 use kernel::Digest;
@@ -30,29 +29,28 @@ use orchestrator::{
 use rear_proto::library::REGISTRY;
 
 use self::engine::Engine;
-pub(crate) use self::import::{Input, import};
-use crate::cli::{
-    cells::{Cell as _, size},
-    client::{Client, response::read},
-    terminal,
+use crate::{
+    Client, Reporter, read, routes,
+    text::{Cell as _, size},
 };
 
-#[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct LocalImageArgs {
-    /// Don't send images from this machine; providers must find every image themselves
-    #[arg(long)]
-    no_local_images: bool,
+pub use self::import::{Input, import};
+
+/// Whether images may come from this machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sending {
+    Allowed,
+    Forbidden,
 }
 
-impl LocalImageArgs {
-    pub(crate) fn can_build(self) -> bool {
-        !self.no_local_images && !Engine::installed().is_empty()
-    }
+/// Returns whether this machine has a program that builds images.
+pub fn has_engine() -> bool {
+    !Engine::installed().is_empty()
 }
 
 /// The images of an intent that may come from this machine.
 #[derive(Default)]
-pub(crate) struct Plan {
+pub struct Plan {
     /// By their names in the intent.
     images: BTreeMap<String, Local>,
     builds: Vec<Build>,
@@ -71,7 +69,7 @@ enum Local {
 }
 
 /// The live intent that a submission changes, if there is one.
-pub(crate) enum Replaces {
+pub enum Replaces {
     Nothing,
     SameName,
     OneOf(Vec<String>),
@@ -79,11 +77,12 @@ pub(crate) enum Replaces {
 
 impl Plan {
     /// Finds the local images without changing anything. The paths of archives are relative to `folder`.
-    pub(crate) async fn of(
+    pub async fn of(
         intent: &Intent,
         builds: &[Build],
         folder: &Path,
-        args: LocalImageArgs,
+        sending: Sending,
+        reporter: &dyn Reporter,
     ) -> anyhow::Result<Self> {
         let mut images = BTreeMap::new();
         for (name, is_always_pulled) in intent.clone().image_names_mut() {
@@ -97,13 +96,13 @@ impl Plan {
                     Local::Archive(path)
                 }
                 (None, Source::Engine(name)) => Local::Requested(engine::require(name).await?),
-                (None, Source::Short(name)) if !is_always_pulled && !args.no_local_images => {
-                    engine::find_unpublished(name).await.map_or(Local::Missing, Local::Present)
+                (None, Source::Short(name)) if !is_always_pulled && sending == Sending::Allowed => {
+                    engine::find_unpublished(name, reporter).await.map_or(Local::Missing, Local::Present)
                 }
                 (None, Source::Short(_) | Source::Registry) => continue,
             };
             ensure!(
-                !args.no_local_images,
+                sending == Sending::Allowed,
                 "the image {} can only come from this machine: remove --no-local-images",
                 name.cell()
             );
@@ -113,7 +112,7 @@ impl Plan {
     }
 
     /// Returns the notes for a dry run.
-    pub(crate) fn preview(&self) -> Vec<String> {
+    pub fn preview(&self) -> Vec<String> {
         let builds = self
             .builds
             .iter()
@@ -129,9 +128,9 @@ impl Plan {
     }
 
     /// Builds and imports the images that providers need, and makes the intent refer to the copies.
-    pub(crate) async fn apply(self, client: &Client, intent: &mut Intent, replaces: Replaces) -> anyhow::Result<()> {
+    pub async fn apply(self, client: &Client, intent: &mut Intent, replaces: Replaces) -> anyhow::Result<()> {
         let LocalImages { import: needed, pinned, architectures } = self.ask(client, intent, replaces).await?;
-        let built = self.build(&needed, &architectures).await?;
+        let built = self.build(client, &needed, &architectures).await?;
         let mut references = BTreeMap::new();
         let mut imported = BTreeMap::new();
         for (name, local) in self.images {
@@ -164,8 +163,8 @@ impl Plan {
             imported.insert(target, digest);
         }
         for name in pinned.keys() {
-            terminal::eprint_line(&format!(
-                "note: this build of your local image {0} will only run on this node; to run it on other nodes too, \
+            client.note(&format!(
+                "this build of your local image {0} will only run on this node; to run it on other nodes too, \
                  specify the image as docker-daemon:{0}",
                 name.cell()
             ));
@@ -195,19 +194,20 @@ impl Plan {
         }
         let body =
             LocalImagesBody { intent: serde_json::to_value(intent)?, replace, names, present, buildable, missing };
-        read(&client.post("/v1/local-images", &body).await?)
+        read(&client.post(routes::local_images(), &body).await?)
     }
 
     async fn build(
         &self,
+        client: &Client,
         needed: &[String],
         architectures: &[String],
     ) -> anyhow::Result<BTreeMap<String, engine::Image>> {
         let (wanted, skipped): (Vec<_>, Vec<_>) =
             self.builds.iter().partition(|build| !build.is_optional || needed.contains(&build.image));
         for Build { image, .. } in skipped {
-            terminal::eprint_line(&format!(
-                "note: using the provider's image {}; pass --build to build the image on this machine instead",
+            client.note(&format!(
+                "using the provider's image {}; pass --build to build the image on this machine instead",
                 image.cell()
             ));
         }
@@ -218,7 +218,7 @@ impl Plan {
         let engine = Engine::running().await?;
         let platform = platform(architectures, daemon::measure::architecture());
         for build in wanted {
-            built.insert(build.image.clone(), engine.build(build, platform.as_deref()).await?);
+            built.insert(build.image.clone(), engine.build(client, build, platform.as_deref()).await?);
         }
         Ok(built)
     }
@@ -237,13 +237,13 @@ async fn send(
     (item, revision): &(String, String),
 ) -> anyhow::Result<Digest> {
     let name = unescaped(name).cell();
-    terminal::eprint_line(&format!(
-        "note: providers will receive your local image {name} and can read its contents, even if they are in another \
+    client.note(&format!(
+        "providers will receive your local image {name} and can read its contents, even if they are in another \
          organisation"
     ));
     let imported = import(client, input, item, revision).await.with_context(|| format!("cannot import {name}"))?;
     if imported.new_bytes > 0 {
-        terminal::eprint_line(&format!("imported {name} ({} of new layers)", size(imported.new_bytes)));
+        client.step(&format!("imported {name} ({} of new layers)", size(imported.new_bytes)));
     }
     Ok(imported.manifest)
 }

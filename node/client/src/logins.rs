@@ -4,7 +4,6 @@ mod keychain;
 
 use std::collections::BTreeSet;
 
-use clap::Args;
 use daemon::api::schema::{RetryBody, Tasks};
 use driver::image::registry_of;
 use kernel::Digest;
@@ -12,41 +11,40 @@ use orchestrator::{Intent, intent::LocalBuild};
 use rear_proto::{library::Reference, pod::Bundle};
 
 use self::keychain::Keychain;
-use crate::{cells::Cell as _, cli::client::Client, terminal};
+use crate::{Client, routes, text::Cell as _};
 
-#[derive(Debug, Args)]
-pub(crate) struct LoginArgs {
-    /// Send your logins for the images' registries to the providers, whose administrators can read them. By default,
-    /// only this node uses the logins
-    #[arg(long)]
-    with_registry_auth: bool,
+/// The user's logins for registries.
+#[derive(Debug, Clone, Copy)]
+pub struct Logins {
+    /// Whether providers get them too.
+    pub are_shared: bool,
 }
 
-impl LoginArgs {
+impl Logins {
     /// Uploads the logins for each workload.
-    pub(crate) async fn attach(&self, client: &Client, intent: &mut Intent) {
+    pub async fn attach(&self, client: &Client, intent: &mut Intent) {
         let mut uploader = Uploader::new(client, self);
         for workload in intent.all_workloads_mut() {
             if let Some(bundle) = uploader.upload(workload.image.references()).await {
                 workload.image_needs.logins = Some(bundle);
-                workload.image_needs.shares_logins = self.with_registry_auth;
+                workload.image_needs.shares_logins = self.are_shared;
             }
         }
-        uploader.print_notes();
+        uploader.report_notes();
     }
 
     /// Uploads the logins for the retry of a job. Without new ones, the job keeps those that it has.
-    pub(crate) async fn refresh(&self, client: &Client, tasks: &Tasks, retry: &mut RetryBody) {
-        if tasks.shares_logins && !self.with_registry_auth {
-            return terminal::eprint_line(
-                "note: providers will receive the registry logins that were sent earlier; pass --with-registry-auth \
+    pub async fn refresh(&self, client: &Client, tasks: &Tasks, retry: &mut RetryBody) {
+        if tasks.shares_logins && !self.are_shared {
+            return client.note(
+                "providers will receive the registry logins that were sent earlier; pass --with-registry-auth \
                  to send your current ones",
             );
         }
         let mut uploader = Uploader::new(client, self);
         retry.logins = uploader.upload(tasks.images.iter().map(String::as_str).collect()).await;
-        retry.shares_logins = retry.logins.is_some() && self.with_registry_auth;
-        uploader.print_notes();
+        retry.shares_logins = retry.logins.is_some() && self.are_shared;
+        uploader.report_notes();
     }
 }
 
@@ -59,8 +57,8 @@ struct Uploader<'a> {
 }
 
 impl<'a> Uploader<'a> {
-    fn new(client: &'a Client, args: &LoginArgs) -> Self {
-        Self { client, is_shared: args.with_registry_auth, keychain: Keychain::of_user(), notes: BTreeSet::new() }
+    fn new(client: &'a Client, logins: &Logins) -> Self {
+        Self { client, is_shared: logins.are_shared, keychain: Keychain::of_user(), notes: BTreeSet::new() }
     }
 
     /// Returns the bundle with the logins for some images, if the user has any.
@@ -81,16 +79,16 @@ impl<'a> Uploader<'a> {
         }
         let bytes = Bundle::new(rand::random(), logins).encode();
         let digest = Digest::of(&bytes);
-        if let Err(error) = self.client.upload("/v1/bundles", bytes).await {
+        if let Err(error) = self.client.upload(routes::bundles(), bytes).await {
             self.notes.insert(format!("continuing without your registry logins: {error:#}"));
             return None;
         }
         Some(digest)
     }
 
-    fn print_notes(self) {
+    fn report_notes(self) {
         for note in self.keychain.problems.iter().chain(&self.notes) {
-            terminal::eprint_line(&format!("note: {}", note.cell()));
+            self.client.note(&note.cell());
         }
     }
 }

@@ -3,26 +3,27 @@
 use std::collections::BTreeMap;
 
 use daemon::api::schema::names::END;
-pub(crate) use daemon::api::schema::names::end_of;
 use parking_lot::RwLock;
 
-use crate::terminal;
+use crate::text::escape_controls;
+
+pub use daemon::api::schema::names::end_of;
 
 /// The names by id, as printed.
 static NAMES: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
 /// Sets the names by id.
-pub(crate) fn set(names: BTreeMap<String, String>) {
-    *NAMES.write() = names.into_iter().map(|(id, name)| (id, terminal::escape_controls(&name))).collect();
+pub fn set(names: BTreeMap<String, String>) {
+    *NAMES.write() = names.into_iter().map(|(id, name)| (id, escape_controls(&name))).collect();
 }
 
 /// Returns the name of a node, if it has one.
-pub(crate) fn of(id: &str) -> Option<String> {
+pub fn of(id: &str) -> Option<String> {
     NAMES.read().get(id).cloned()
 }
 
 /// Replaces the ends of ids in a sentence of the daemon by names.
-pub(crate) fn in_text(text: &str) -> String {
+pub fn in_text(text: &str) -> String {
     with_names(text, &NAMES.read())
 }
 

@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::{self, IsTerminal as _},
     path::{Path, PathBuf},
 };
 
@@ -14,15 +13,17 @@ use packages::{Error, Event, Installation, Installer, PROFILE, Record, SentFolde
 use rear_proto::pod::{Mount, Value, Variable, Volume, VolumeSource};
 use tokio::task::block_in_place;
 
-use crate::cli::{
-    client::{Client, response::read},
+use crate::{
+    Client,
+    events::Silent,
     packing::{
         self,
         decisions::with_decisions,
         listing::{Purpose, Walk},
         mount::{LocalMount, store_parts},
     },
-    terminal,
+    read, routes,
+    text::Cell as _,
 };
 
 /// The file beside an installation that lists its blobs, once it has been uploaded.
@@ -31,21 +32,21 @@ const PARTS: &str = "parts.json";
 const PROFILE_PLACE: &str = "/etc/profile.d/tombolo-packages.sh";
 
 /// The packages that a workload should get.
-pub(crate) struct Packages {
-    pub(crate) source: Source,
+pub struct Packages {
+    pub source: Source,
     /// The image that the user has chosen.
-    pub(crate) image: Option<String>,
+    pub image: Option<String>,
     /// Whether the user has asked for them, so that the workload can't do without.
-    pub(crate) is_required: bool,
+    pub is_required: bool,
     /// Whether Tombolo has written their file, so that the tool's messages would mean nothing to the user.
-    pub(crate) is_built_in: bool,
-    pub(crate) sent: Vec<SentFolder>,
+    pub is_built_in: bool,
+    pub sent: Vec<SentFolder>,
     /// Their path in the container. Only those at [`PACKAGES_FOLDER`] are activated.
-    pub(crate) place: String,
+    pub place: String,
 }
 
 /// Packages that are in the library.
-pub(crate) struct Environment {
+pub struct Environment {
     reference: String,
     target: Target,
     /// The user's conditions, with those that the packages add.
@@ -56,7 +57,7 @@ pub(crate) struct Environment {
 
 impl Packages {
     /// Returns the packages of a file that the user has named.
-    pub(crate) fn named(file: &Path, place: &str, image: Option<&str>, sent: Vec<SentFolder>) -> anyhow::Result<Self> {
+    pub fn named(file: &Path, place: &str, image: Option<&str>, sent: Vec<SentFolder>) -> anyhow::Result<Self> {
         let image = image.map(str::to_owned);
         Ok(Self {
             source: Source::named(file)?,
@@ -69,7 +70,7 @@ impl Packages {
     }
 
     /// Returns the conda packages of a file that Tombolo has written. Their only note is that they are being installed.
-    pub(crate) fn built_in(file: &Path, place: &str) -> anyhow::Result<Self> {
+    pub fn built_in(file: &Path, place: &str) -> anyhow::Result<Self> {
         anyhow::ensure!(Installer::Conda.find().is_some(), "to bring them, {}", Installer::Conda.advice());
         let mut packages = Self::named(file, place, None, Vec::new())?;
         packages.is_built_in = true;
@@ -77,14 +78,9 @@ impl Packages {
     }
 
     /// Installs the packages unless that has been done, and stores them in the library.
-    pub(crate) async fn prepare(
-        self,
-        client: &Client,
-        intent: &Intent,
-        note: impl Fn(&str),
-    ) -> anyhow::Result<Environment> {
+    pub async fn prepare(self, client: &Client, intent: &Intent, note: impl Fn(&str)) -> anyhow::Result<Environment> {
         let Self { mut source, image, is_required, is_built_in, sent, place } = self;
-        source.tool.shows_progress = !is_built_in && io::stderr().is_terminal();
+        source.tool.shows_progress = !is_built_in && client.reporter.is_watched();
         let architecture = choose_architecture(client, intent).await?;
         let has_gpu = intent.workloads.iter().any(|component| !component.workload.resources.gpu.is_zero());
         let is_native = system::IS_LINUX && architecture == daemon::measure::architecture();
@@ -99,7 +95,7 @@ impl Packages {
             Event::Reusing => note(&format!("using the packages of {shown}{hint}")),
             Event::Installing => note(&format!("installing the packages of {shown} with {}{hint}", tool.name)),
             Event::ProjectLeftOut(error) => {
-                print_output(error);
+                report_output(client, error);
                 note(&format!("cannot build the package in pyproject.toml, so the job only has those of {shown}"));
             }
             Event::Copied(folder) => {
@@ -117,7 +113,7 @@ impl Packages {
         let installation = match block_in_place(|| Installation::prepare(&cache, &source, &target, &report)) {
             Ok(installation) => installation,
             Err(_) if is_built_in => bail!("{} cannot install them; check that it reaches conda-forge", tool.name),
-            Err(error) => return Err(failure(&source, &target, error)),
+            Err(error) => return Err(failure(client, &source, &target, error)),
         };
         let mut gpu_filters = intent.place.gpu.clone();
         if has_gpu {
@@ -139,20 +135,20 @@ impl Packages {
 
 impl Environment {
     /// Returns the version of Python that the image must have; `None` if the packages bring their own interpreter.
-    pub(crate) fn python(&self) -> Option<&str> {
+    pub fn python(&self) -> Option<&str> {
         self.record.python.as_deref()
     }
 
-    pub(crate) const fn needs_compiler(&self) -> bool {
+    pub const fn needs_compiler(&self) -> bool {
         self.target.has_gpu && self.record.gpu.needs_compiler
     }
 
-    pub(crate) fn has_program(&self, name: &str) -> bool {
+    pub fn has_program(&self, name: &str) -> bool {
         self.folder.join("bin").join(name).symlink_metadata().is_ok()
     }
 
     /// Mounts and activates the packages in the containers of an intent.
-    pub(crate) fn add_to(&self, intent: &mut Intent) -> anyhow::Result<()> {
+    pub fn add_to(&self, intent: &mut Intent) -> anyhow::Result<()> {
         intent.place.architecture = Some(self.target.architecture.clone());
         intent.place.gpu.clone_from(&self.gpu_filters);
         for component in &mut intent.workloads {
@@ -193,9 +189,9 @@ impl Environment {
     }
 }
 
-/// Prints the tool's output, and explains why the installation has failed.
-fn failure(source: &Source, target: &Target, error: Error) -> anyhow::Error {
-    print_output(&error);
+/// Reports the tool's output, and explains why the installation has failed.
+fn failure(client: &Client, source: &Source, target: &Target, error: Error) -> anyhow::Error {
+    report_output(client, &error);
     let remedy = if matches!(error, Error::ToolFailed { .. }) {
         ". Correct what it reports or, if a package has to be compiled, install that at the provider with \
          `--setup` and `--reach packages`"
@@ -206,10 +202,10 @@ fn failure(source: &Source, target: &Target, error: Error) -> anyhow::Error {
     anyhow!("cannot install the packages of {} for linux/{}: {error:#}{remedy}", source.shown, target.architecture)
 }
 
-fn print_output(error: &Error) {
+fn report_output(client: &Client, error: &Error) {
     if let Error::ToolFailed { output, .. } = error {
         for line in output.lines() {
-            terminal::eprint_line(&terminal::escape_controls(line));
+            client.step(&line.cell());
         }
     }
 }
@@ -243,7 +239,7 @@ async fn store(client: &Client, installation: &Installation) -> anyhow::Result<S
 }
 
 fn list(folder: &Path) -> anyhow::Result<LocalMount> {
-    with_decisions(|undecided| {
+    with_decisions(&Silent, |undecided| {
         LocalMount::list(folder, "the packages".to_owned(), Walk::new(Purpose::Packages, false, undecided))
     })
 }
@@ -251,7 +247,7 @@ fn list(folder: &Path) -> anyhow::Result<LocalMount> {
 /// Returns the architecture with the most capacity for an intent.
 async fn choose_architecture(client: &Client, intent: &Intent) -> anyhow::Result<String> {
     let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
-    let response = client.post("/v1/architectures", &body).await?;
+    let response = client.post(routes::architectures(), &body).await?;
     let Architectures { architectures, .. } = read(&response)?;
     // Without one, the providers are offline, and most are of this kind.
     let chosen = architectures.into_iter().next().or_else(|| intent.place.architecture.clone());

@@ -11,10 +11,10 @@
 //! | `upload.rs`, `digest_cache.rs` | uploads the parts that the node lacks; recognises unchanged ones without reading them |
 //! | `mount.rs` | stores a folder or a file that a workload mounts |
 
-pub(crate) mod decisions;
+pub mod decisions;
 mod digest_cache;
-pub(crate) mod listing;
-pub(crate) mod mount;
+pub mod listing;
+pub mod mount;
 pub(crate) mod parts;
 mod rules;
 pub(crate) mod upload;
@@ -22,7 +22,7 @@ pub(crate) mod upload;
 use std::path::PathBuf;
 
 /// Returns the folder for the files that this program can create again.
-pub(crate) fn cache_folder() -> Option<PathBuf> {
+pub fn cache_folder() -> Option<PathBuf> {
     let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     Some(chosen.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("tombolo"))
 }

@@ -1,6 +1,7 @@
 //! The options and values that commands share, and the help.
 
 pub(super) mod amounts;
+pub(super) mod complete;
 pub(super) mod docker_run;
 pub(super) mod global;
 pub(super) mod habits;

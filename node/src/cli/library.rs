@@ -1,36 +1,38 @@
 //! `tombolo library …`: models, images and other files that domains publish, share and copy.
 
-mod fetch;
 mod folders;
-pub(super) mod local_images;
-pub(super) mod logins;
-mod publish;
 
 use std::{
     io::{self, IsTerminal as _},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use daemon::api::schema::{Done, FollowLibraryBody, LibraryLogin, RevisionBody, ShareItemBody, SubscriptionChanged};
+use client::{
+    Client,
+    local_images::{self, Input},
+    read, routes,
+};
+use daemon::api::schema::{
+    Done, FollowLibraryBody, LibraryLogin, Revision, RevisionBody, ShareItemBody, SubscriptionChanged,
+};
 use kernel::{Quantity, Span};
 use orchestrator::local_images::{Source, library_name};
 use rear_proto::library::{ItemName, REGISTRY, RevisionName};
 
-use super::{
-    Global, TableArgs,
-    arguments::amounts,
-    client::{
-        Client,
-        api_path::ApiPath,
-        complete,
-        response::{print_confirmation, print_response, read},
+use crate::{
+    cells::{count, size},
+    cli::{
+        Global, TableArgs,
+        arguments::{amounts, complete},
+        output::{
+            response::{print_confirmation, print_response},
+            tables,
+        },
     },
-    output::tables,
     terminal,
 };
-use local_images::Input;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LibraryCommand {
@@ -210,32 +212,32 @@ impl RevisionArg {
 }
 
 pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     match command {
         LibraryCommand::List(table) => tables::show(global, &tables::LIBRARY, &table).await,
-        LibraryCommand::Publish(args) => publish::publish(global, &client, args).await,
+        LibraryCommand::Publish(args) => publish(global, &client, args).await,
         LibraryCommand::Import { image, revision } => import(global, &client, &image, revision).await,
         LibraryCommand::Release { revision, about } => {
-            let response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
+            let response = client.post(routes::release_revision(), &release_body(&revision, about)).await?;
             print_confirmation(global, &response, &format!("released {revision}"))
         }
         LibraryCommand::Share { item, partner, may_pass_on } => {
             let what = format!("shared {item} with {partner}");
-            let response = client.post("/v1/library/share", &ShareItemBody { item, partner, may_pass_on }).await?;
+            let response = client.post(routes::share_item(), &ShareItemBody { item, partner, may_pass_on }).await?;
             print_confirmation(global, &response, &what)
         }
         LibraryCommand::Unshare { item, partner } => {
             let what = format!("{item} is no longer shared with {partner}");
             let body = ShareItemBody { item, partner, may_pass_on: false };
-            print_confirmation(global, &client.post("/v1/library/unshare", &body).await?, &what)
+            print_confirmation(global, &client.post(routes::unshare_item(), &body).await?, &what)
         }
         LibraryCommand::Withdraw { revision, reason } => {
             let body = RevisionBody { reason: Some(reason), ..revision.body() };
-            let response = client.post("/v1/library/withdraw", &body).await?;
+            let response = client.post(routes::withdraw_revision(), &body).await?;
             print_confirmation(global, &response, &format!("withdrew {revision}"))
         }
         LibraryCommand::Remove { revision } => {
-            let response = client.post("/v1/library/remove", &revision.body()).await?;
+            let response = client.post(routes::remove_revision(), &revision.body()).await?;
             print_confirmation(global, &response, &format!("removed {revision}"))
         }
         LibraryCommand::Subscribe(args) => {
@@ -247,32 +249,32 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
             let keep = Some(keep);
             let body =
                 FollowLibraryBody { partner, pattern, licences, kinds, with_file, max_bytes, interval, files, keep };
-            let response = client.post("/v1/library/subscriptions", &body).await?;
+            let response = client.post(routes::library_subscriptions(), &body).await?;
             print_response(global, &response, |SubscriptionChanged { id }| {
                 terminal::escape_controls(&format!("created subscription {id} {what}"))
             })
         }
         LibraryCommand::Subscriptions(table) => tables::show(global, &tables::LIBRARY_SUBSCRIPTIONS, &table).await,
         LibraryCommand::Ask { id } => {
-            let path = ApiPath::from("/v1/library/subscriptions").push_name("ID", &id.to_string())?.push("run");
+            let path = routes::run_library_subscription(id);
             print_response(global, &client.post_empty(path).await?, |SubscriptionChanged { id }| {
                 format!("checking subscription {id} for new revisions")
             })
         }
         LibraryCommand::Unsubscribe { id } => {
-            let path = ApiPath::from("/v1/library/subscriptions").push_name("ID", &id.to_string())?;
+            let path = routes::library_subscription(id);
             let response = client.delete(path).await?;
             print_response(global, &response, |SubscriptionChanged { id }| format!("ended subscription {id}"))
         }
         LibraryCommand::Login { hub } => login(global, &client, hub).await,
-        LibraryCommand::Fetch { revision, to } => fetch::fetch(global, &client, &revision, to.as_deref()).await,
+        LibraryCommand::Fetch { revision, to } => fetch(global, &client, &revision, to.as_deref()).await,
         LibraryCommand::Folders(table) => tables::show(global, &tables::KEPT_FOLDERS, &table).await,
         LibraryCommand::Forget(args) => folders::forget(global, &client, args).await,
     }
 }
 
 async fn login(global: &Global, client: &Client, is_for_hub: bool) -> anyhow::Result<()> {
-    let response = client.get("/v1/library/login").await?;
+    let response = client.get(routes::library_login()).await?;
     let LibraryLogin { registry, user, token, hub_token } = read(&response)?;
     let login = format!("docker login {registry} --username {user} --password {token}");
     let text = if is_for_hub {
@@ -309,4 +311,31 @@ async fn import(global: &Global, client: &Client, image: &str, revision: Option<
 
 fn release_body(revision: &RevisionArg, AboutArgs { licence, description }: AboutArgs) -> RevisionBody {
     RevisionBody { licence, description, ..revision.body() }
+}
+
+async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow::Result<()> {
+    let PublishArgs { revision, paths, release, about } = args;
+    let (mut response, files) = client::library::publish(client, &revision.body(), &paths).await?;
+    let files = count(files, "file");
+    if release {
+        response = client.post(routes::release_revision(), &release_body(&revision, about)).await?;
+    }
+    let state = if release { "released" } else { "stored as a draft" };
+    // The size in the list includes the manifest, and counts equal files once.
+    let listed: Vec<Revision> = client.read(routes::library()).await?;
+    let stored = listed.iter().find(|other| other.item == revision.item && other.revision == revision.revision);
+    let size = stored.map(|stored| format!(", {}", size(stored.bytes))).unwrap_or_default();
+    print_confirmation(global, &response, &format!("{revision} {state}: {files}{size}"))
+}
+
+async fn fetch(global: &Global, client: &Client, revision: &RevisionArg, to: Option<&Path>) -> anyhow::Result<()> {
+    client::library::fetch(client, &revision.body()).await?;
+    let what = match to {
+        Some(to) => {
+            let written = client::library::write(client, &revision.body(), to).await?;
+            format!("wrote {written} files of {revision} to {}", to.display())
+        }
+        None => format!("copied {revision} to this machine"),
+    };
+    print_confirmation(global, &serde_json::to_value(Done { done: true, reason: None, note: None })?, &what)
 }

@@ -10,8 +10,11 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
+use client::{read, routes};
 use daemon::{
-    api::schema::{AmountsBody, Deal, DiscoverBody, Discovered, ExcludedOffer, Rate, ReleaseBody, ReserveBody},
+    api::schema::{
+        AmountsBody, Deal, DiscoverBody, Discovered, ExcludedOffer, OfferBody, Rate, ReleaseBody, ReserveBody,
+    },
     data_dir::home,
     text,
 };
@@ -19,18 +22,17 @@ use kernel::{Quantity, Span};
 use rear::offer::{Access, AccountSource, Offer};
 use serde_json::Value;
 
-use super::{
-    Global, TableArgs,
-    arguments::amounts,
+use crate::{
     cells::Cell,
-    client::{
-        Client,
-        api_path::ApiPath,
-        complete,
-        response::{print_response, read},
+    cli::{
+        Global, TableArgs,
+        arguments::{amounts, complete},
+        output::{
+            response::print_response,
+            tables::{self, CANDIDATES},
+        },
+        paths,
     },
-    output::tables::{self, CANDIDATES},
-    paths,
     terminal::{self, DIM},
 };
 
@@ -121,8 +123,8 @@ pub(crate) async fn flavours(global: &Global, args: FlavoursArgs) -> anyhow::Res
 pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Result<()> {
     let DiscoverArgs { selector, limit, explain } = args;
     let body = DiscoverBody { selector: amounts::in_selector(&selector), limit: Some(limit), explain };
-    let client = Client::find(global)?;
-    let response = client.post("/v1/discover", &body).await?;
+    let client = global.client()?;
+    let response = client.post(routes::discover(), &body).await?;
     if global.json() {
         return terminal::print_json(&response);
     }
@@ -131,7 +133,7 @@ pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Res
     if found.candidates.is_empty() {
         let asked = if found.asked == 1 { "1 node was".to_owned() } else { format!("{} nodes were", found.asked) };
         terminal::print_line(&format!("no flavour matches; {asked} asked"))?;
-        let zones: Vec<daemon::api::schema::Zone> = client.read("/v1/zones").await.unwrap_or_default();
+        let zones: Vec<daemon::api::schema::Zone> = client.read(routes::zones()).await.unwrap_or_default();
         zones.iter().filter_map(tables::registration_hint).try_for_each(|hint| terminal::print_line(&hint))?;
     } else {
         tables::print(&CANDIDATES, &found.candidates)?;
@@ -160,28 +162,26 @@ pub(crate) async fn reserve(global: &Global, args: ReserveArgs) -> anyhow::Resul
     let ReserveArgs { flavour, provider, cpu, memory, pods, storage, gpu, hold, term, activate_within } = args;
     let resources = AmountsBody { cpu, memory, pods, storage, gpu };
     let body = ReserveBody { flavour, provider, resources, hold, term, activate_within };
-    let response = Client::find(global)?.post("/v1/reservations", &body).await?;
+    let response = global.client()?.post(routes::reservations(), &body).await?;
     print_fields(global, &response)
 }
 
 /// Purchases a reserved flavour.
 pub(crate) async fn purchase(global: &Global, reservation: &str) -> anyhow::Result<()> {
-    let path = ApiPath::from("/v1/reservations").push_name("RESERVATION", reservation);
-    let response = Client::find(global)?.post_empty(path?.push("purchase")).await?;
+    let response = global.client()?.post_empty(routes::purchase(reservation)).await?;
     print_fields(global, &response)
 }
 
 /// Renews a contract.
 pub(crate) async fn renew(global: &Global, contract: &str) -> anyhow::Result<()> {
-    let path = ApiPath::from("/v1/contracts").push_name("CONTRACT", contract);
-    let response = Client::find(global)?.post_empty(path?.push("renew")).await?;
+    let response = global.client()?.post_empty(routes::renew(contract)).await?;
     print_fields(global, &response)
 }
 
 /// Ends a reservation, a contract or an allocation.
 pub(crate) async fn release(global: &Global, body: ReleaseBody) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post("/v1/release", &body).await?;
-    if let Ok(Deal::Released { evicted, .. }) = super::client::response::read(&response) {
+    let response = global.client()?.post(routes::release(), &body).await?;
+    if let Ok(Deal::Released { evicted, .. }) = client::read(&response) {
         evicted.iter().for_each(|eviction| {
             terminal::eprint_line(&format!("note: {}", super::lending::evict::outcome(global, eviction)))
         });
@@ -211,13 +211,13 @@ async fn offer(global: &Global, file: &Path) -> anyhow::Result<()> {
             ensure!(is_program, "{program} is not executable: run `chmod +x {program}`");
         }
     }
-    let response = Client::find(global)?.post("/v1/flavours", &offer).await?;
+    let response = global.client()?.post(routes::flavours(), &OfferBody(offer)).await?;
     print_fields(global, &response)
 }
 
 /// Withdraws a flavour.
 async fn withdraw(global: &Global, id: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.delete(ApiPath::from("/v1/flavours").push_name("ID", id)?).await?;
+    let response = global.client()?.delete(routes::flavour(id)).await?;
     print_fields(global, &response)
 }
 

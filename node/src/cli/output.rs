@@ -6,4 +6,5 @@ pub(super) mod guests;
 pub(super) mod job_state;
 pub(super) mod pools;
 pub(super) mod port_address;
+pub(super) mod response;
 pub(super) mod tables;

@@ -2,7 +2,7 @@
 
 pub(super) mod cp;
 pub(super) mod delete;
-mod delivery;
+
 pub(super) mod exec;
 pub(super) mod explain;
 pub(super) mod intents;

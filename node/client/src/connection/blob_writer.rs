@@ -9,7 +9,7 @@ use tokio::{
     sync::{mpsc, oneshot},
 };
 
-use super::{Client, response::read};
+use crate::{Client, read, routes};
 
 /// Large enough that passing a piece between threads costs little.
 const PIECE: usize = 256 << 10;
@@ -22,7 +22,7 @@ pub(crate) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::
     let (ended, running) = oneshot::channel();
     let request = tokio::spawn(async move {
         let _running = running;
-        client.upload_pieces("/v1/library/blobs", pieces).await
+        client.upload_pieces(routes::blobs(), pieces).await
     });
     let mut writer = BufWriter::with_capacity(PIECE, Pieces { sender, ended });
     let written = write(&mut writer).and_then(|()| writer.flush());

@@ -1,11 +1,11 @@
 //! Limits the wait for a daemon that hangs. A request may take any time, as long as the daemon responds to others.
 
-use std::{sync::LazyLock, time::Duration};
+use std::{sync::OnceLock, time::Duration};
 
 use kernel::Span;
 use reqwest::RequestBuilder;
 
-use crate::cli::terminal;
+use crate::{Reporter, error::Unresponsive, events::Event};
 
 /// The default limit of a wait: enough for an upgrade, or for a start with a large ledger.
 const OUTAGE_TIMEOUT: Span = Span::secs(600);
@@ -15,26 +15,28 @@ const LIMIT_VARIABLE: &str = "TOMBOLO_DAEMON_WAIT";
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a command waits for a daemon that doesn't respond.
-pub(in crate::cli) static OUTAGE_LIMIT: LazyLock<Span> = LazyLock::new(|| {
-    let chosen = std::env::var(LIMIT_VARIABLE).ok().filter(|text| !text.is_empty());
-    chosen.map_or(Ok(OUTAGE_TIMEOUT), |text| text.parse()).unwrap_or_else(|_| {
-        terminal::eprint_line(&format!("note: {LIMIT_VARIABLE} is ignored: set it to a duration such as 30s or 8h"));
-        OUTAGE_TIMEOUT
+pub(super) fn outage_limit(reporter: &dyn Reporter) -> Span {
+    static LIMIT: OnceLock<Span> = OnceLock::new();
+    *LIMIT.get_or_init(|| {
+        let chosen = std::env::var(LIMIT_VARIABLE).ok().filter(|text| !text.is_empty());
+        chosen.map_or(Ok(OUTAGE_TIMEOUT), |text| text.parse()).unwrap_or_else(|_| {
+            reporter
+                .report(Event::Note(&format!("{LIMIT_VARIABLE} is ignored: set it to a duration such as 30s or 8h")));
+            OUTAGE_TIMEOUT
+        })
     })
-});
-
-/// The daemon has accepted a request, but not answered it for this time.
-#[derive(Debug, thiserror::Error)]
-#[error("the daemon did not answer within {} s: check its log, then restart it", .0.as_secs())]
-pub(in crate::cli) struct Unresponsive(pub(in crate::cli) Duration);
+}
 
 /// Repeats a request until it gets neither a response nor an error.
-pub(super) async fn until_hung(check: impl Fn() -> RequestBuilder) -> Unresponsive {
+pub(super) async fn until_hung(
+    check: impl Fn() -> anyhow::Result<RequestBuilder>,
+    reporter: &dyn Reporter,
+) -> Unresponsive {
     loop {
         stay_awake(CHECK_INTERVAL).await;
-        let limit = OUTAGE_LIMIT.to_std().max(CHECK_INTERVAL);
+        let limit = outage_limit(reporter).to_std().max(CHECK_INTERVAL);
         tokio::select! {
-            _ = check().send() => {}
+            _ = async { anyhow::Ok(check()?.send().await) } => {}
             () = stay_awake(limit) => return Unresponsive(CHECK_INTERVAL + limit),
         }
     }

@@ -5,33 +5,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use daemon::api::schema::VERSION_HEADER;
 use reqwest::{Response, StatusCode};
 
-use crate::cli::{Global, cells::Cell as _, system_node};
+use crate::{error::VersionMismatch, text::Cell as _};
 
 const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Whether the daemon's version has matched once. A command that follows a job continues if its daemon is upgraded later.
 static HAS_MATCHED: AtomicBool = AtomicBool::new(false);
 
-/// The daemon has another version than this command.
-#[derive(Debug, thiserror::Error)]
-#[error("{found}: {remedy}")]
-pub(in crate::cli) struct VersionMismatch {
-    pub(in crate::cli) found: String,
-    pub(in crate::cli) remedy: String,
-}
-
 #[derive(Clone)]
 pub(super) struct VersionCheck {
     /// The command that restarts the daemon; `None` if it is only known by its address.
-    restart: Option<String>,
+    pub(super) restart: Option<String>,
 }
 
 impl VersionCheck {
-    pub(super) fn new(global: &Global) -> Self {
-        let is_local = global.api().is_none() && global.fallback_api().is_none();
-        Self { restart: is_local.then(|| system_node::restart_command(global)) }
-    }
-
     pub(super) fn is_due() -> bool {
         !HAS_MATCHED.load(Ordering::Relaxed)
     }

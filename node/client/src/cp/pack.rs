@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use archive::LocalFile;
 use tokio::sync::mpsc;
 
-use crate::cli::client::stamps::{Links, Stamps};
+use crate::stamps::{Links, Stamps};
 
 /// Bytes that are sent at once.
 const PIECE: usize = 256 << 10;

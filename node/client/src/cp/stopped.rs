@@ -3,13 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
-use daemon::api::schema::{Intent, Phase, Volume, VolumeMount, VolumeState};
+use daemon::api::schema::{Phase, Volume, VolumeMount, VolumeState};
 use orchestrator::intent::label;
 
-use crate::{
-    cells::Cell as _,
-    cli::{client::Client, workloads::intents},
-};
+use crate::{Client, routes, text::Cell as _};
 
 /// Returns the volume that holds `path`, and the path inside it; `None` if the service has no volumes to try.
 pub(super) async fn locate(
@@ -18,8 +15,8 @@ pub(super) async fn locate(
     service: Option<&str>,
     path: &Path,
 ) -> anyhow::Result<Option<(Volume, PathBuf)>> {
-    let Ok(intent) = client.read::<Intent>(intents::path(application)?).await else { return Ok(None) };
-    let volumes: Vec<Volume> = client.read("/v1/volumes").await?;
+    let Ok(intent) = client.read(routes::intent(application)).await else { return Ok(None) };
+    let volumes: Vec<Volume> = client.read(routes::volumes()).await?;
     let own = volumes.iter().filter(|volume| volume.intent == intent.id);
     let mut mounts: Vec<_> = own.flat_map(|volume| volume.mounts.iter().map(move |mount| (volume, mount))).collect();
     match service.map(label) {
@@ -48,7 +45,7 @@ pub(super) async fn locate(
          volume export`"
     );
     for (_, nested) in mounts.iter().filter(|(_, mount)| is_hidden(mount) && Path::new(&mount.path).starts_with(path)) {
-        super::leave_out(nested.path.as_ref(), "a different volume is mounted there, so copy it separately");
+        super::leave_out(client)(nested.path.as_ref(), "a different volume is mounted there, so copy it separately");
     }
     Ok(Some(((*volume).clone(), path.strip_prefix(&mount.path)?.to_owned())))
 }

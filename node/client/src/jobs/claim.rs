@@ -8,7 +8,7 @@ use std::{
 use daemon::layout::{FAILED, OWNER, TABLE, owner_text};
 use kernel::IntentId;
 
-use crate::cli::workloads::delivery::versions::{move_to_earlier, numbers};
+use crate::delivery::versions::{move_to_earlier, numbers};
 
 fn owner(folder: &Path) -> Option<(IntentId, u32)> {
     let text = fs::read_to_string(folder.join(OWNER)).ok()?;

@@ -1,4 +1,4 @@
-//! Follows a job: reads its results in the order of their arrival, prints their output, and has their files written.
+//! Follows a job: reads its results in the order of their arrival, passes their output to a [`View`], and has their files written.
 
 mod final_output;
 mod summary;
@@ -6,7 +6,10 @@ mod summary;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     io,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -17,63 +20,78 @@ use daemon::{
     clock::Stopwatch,
     layout::Destinations,
 };
-use futures::future::LocalBoxFuture;
 use orchestrator::intent::Out;
 use tokio::task::block_in_place;
 
 use super::{
     Selection,
-    interrupts::{Interrupt, Signals, ask},
     output::Printer,
-    progress::Progress,
-    redirection::Redirection,
     results::Writer,
-    stop, stored,
+    stored,
     unpacking::{Unpacker, Uses},
 };
-use crate::cli::{
-    Global,
-    cells::{Cell, full_name},
-    client::{Client, api_path::ApiPath, patient::PatientClient, response::read},
-    exit::{JobFailed, is_closed},
-    terminal,
-    workloads::intents,
+use crate::{
+    Client, PatientClient,
+    error::is_closed,
+    routes,
+    text::{Cell, full_name},
 };
 
 /// The pause between two looks at the counts of a job.
 const REFRESH: Duration = Duration::from_millis(250);
 /// The longest wait for a result.
 const LONG_POLL: Duration = Duration::from_secs(1);
-/// The exit code after Ctrl-C, as in shells.
-pub(super) const INTERRUPTED: u8 = 130;
 /// The most failed attempts that get a line each, and the most notes of tasks.
 const MAX_NOTES: usize = 20;
 
 /// The work of a command that follows a job.
-pub(super) struct Follow {
-    pub(super) selection: Selection,
-    pub(super) prints: bool,
+pub struct Follow {
+    pub selection: Selection,
+    pub prints: bool,
     /// The number of results that an earlier command has printed.
-    pub(super) printed: usize,
-    pub(super) keep_order: bool,
-    pub(super) writes: bool,
+    pub printed: usize,
+    pub keep_order: bool,
+    pub writes: bool,
     /// Whether it goes on until the job has ended.
-    pub(super) waits: bool,
+    pub waits: bool,
     /// Whether it tells the state of the job, and ends with its exit code if it `waits`.
-    pub(super) has_summary: bool,
-    pub(super) interrupt: Interrupt,
+    pub has_summary: bool,
+
     /// Whether it deletes the job once all tasks have ended and their files are written.
-    pub(super) removes: bool,
+    pub removes: bool,
+}
+
+/// Shows a job that is being followed.
+pub trait View {
+    fn note(&mut self, job: &Intent, text: &str);
+
+    fn show_prices(&mut self, job: &Intent);
+
+    fn show_state(&mut self, job: &Intent);
+
+    /// Returns whether it takes results instead of output and states.
+    fn takes_results(&self) -> bool;
+
+    fn show_result(&mut self, result: &TaskResult) -> anyhow::Result<()>;
+
+    /// Takes new bytes of a task's standard output (0) or standard error (1).
+    fn write(&mut self, stream: usize, bytes: &[u8]) -> io::Result<()>;
+
+    /// Returns whether the output may be used as data, so that it must be that of a task's last run.
+    fn is_kept(&self) -> bool;
+
+    /// Removes the output so far, if it can and must. Returns the streams that are then to be written again.
+    fn rewind(&mut self, is_exact: bool) -> io::Result<Option<[bool; 2]>>;
 }
 
 /// Returns the number of results that a job has now.
-pub(super) async fn count_results(client: &Client, name: &str) -> anyhow::Result<usize> {
+pub async fn count_results(client: &Client, name: &str) -> anyhow::Result<usize> {
     // The check withdraws damaged results, so it comes first.
-    stored::parse(client.get(stored::path(name, None)?).await)?;
+    stored::parse(client.get(stored::route(name, None)).await)?;
     let mut after = 0;
     let mut count = 0;
     loop {
-        let Results { results, next, more, .. } = client.read(results_path(name, after)?).await?;
+        let Results { results, next, more, .. } = client.read(routes::results(name).with_query("after", after)).await?;
         (after, count) = (next, count + results.len());
         if !more {
             return Ok(count);
@@ -81,13 +99,9 @@ pub(super) async fn count_results(client: &Client, name: &str) -> anyhow::Result
     }
 }
 
-fn results_path(name: &str, after: u64) -> anyhow::Result<ApiPath> {
-    Ok(intents::path(name)?.push("results").with_query("after", &after.to_string())?)
-}
-
 impl Follow {
     /// Returns one that does nothing yet.
-    pub(super) const fn of(selection: Selection) -> Self {
+    pub const fn of(selection: Selection) -> Self {
         Self {
             selection,
             prints: false,
@@ -96,69 +110,27 @@ impl Follow {
             writes: false,
             waits: false,
             has_summary: true,
-            interrupt: Interrupt::Detaches,
+
             removes: false,
         }
     }
-
-    pub(super) fn run(self, global: &Global) -> LocalBoxFuture<'_, anyhow::Result<()>> {
-        Box::pin(async move {
-            let mut client = PatientClient::find(global)?;
-            let job: Intent = read(&client.get(intents::path(&self.selection.name)?).await?)?;
-            client.now().learn_names().await;
-            let name = full_name(&job);
-            let stop = intents::path(&job.id.to_string())?.push("stop");
-            let interrupt = self.interrupt;
-            let attach = global.command(&format!("tombolo job attach {name}"));
-            client.limit_wait(format!("run `{attach}` to get the job's output and files"));
-            let mut signals = Signals::watch(interrupt, Client::find(global)?, stop.clone())?;
-            let mut follower = Follower::new(self, global.json(), client, job, &signals)?;
-            let mut has_reader = true;
-            let stops = tokio::select! {
-                followed = follower.follow() => match followed {
-                    _ if signals.has_come.load(Ordering::Relaxed) => signals.next().await,
-                    // A program here would die of that, too.
-                    Err(error) if interrupt == Interrupt::Stops && is_closed(&error) => {
-                        has_reader = false;
-                        Some(true)
-                    }
-                    Err(error) => return Err(error),
-                    Ok(()) => return follower.conclude().await,
-                },
-                stops = signals.next() => stops,
-            };
-            follower.progress.clear();
-            follower.write_table()?;
-            let stops = if let Some(stops) = stops { stops } else { ask(&name).await };
-            if stops {
-                Client::find(global)?.post_empty(stop.clone()).await?;
-                if has_reader && follower.follow_stop(Signals::watch(interrupt, Client::find(global)?, stop)?).await? {
-                    terminal::eprint_line(&format!("{name}: stopped; run `tombolo job retry {name}` to resume it"));
-                } else {
-                    terminal::eprint_line(&format!("{name}: stopped; {}", stop::next_steps(&name)));
-                }
-            } else {
-                terminal::eprint_line(&format!("{name}: still running; run `tombolo job attach {name}` to follow it"));
-            }
-            Err(JobFailed(INTERRUPTED).into())
-        })
-    }
 }
 
-struct Follower<'a> {
-    plan: Follow,
-    is_json: bool,
-    client: PatientClient<'a>,
-    job: Intent,
+/// Follows one job.
+pub struct Follower<V> {
+    pub plan: Follow,
+    pub job: Intent,
+    pub view: V,
+    client: PatientClient,
     /// The task whose output is printed live.
     single: Option<u32>,
     /// Its success, or else its latest result.
     last: Option<TaskResult>,
-    redirection: Option<Redirection>,
+
     /// Whether what was printed differs from its final output.
     has_stale_output: bool,
     unpacker: Unpacker,
-    progress: Progress,
+
     /// The latest attempts that wait for earlier tasks or for another attempt, with the parts of them that are still to be used.
     held: BTreeMap<u32, (TaskResult, Uses)>,
     /// With `keep_order`: the next task to print.
@@ -180,13 +152,14 @@ struct Follower<'a> {
     unreadable: BTreeSet<u32>,
 }
 
-impl<'a> Follower<'a> {
-    fn new(
+impl<V: View> Follower<V> {
+    /// Setting `is_interrupted` ends the reading of a large result.
+    pub fn new(
         plan: Follow,
-        is_json: bool,
-        client: PatientClient<'a>,
+        client: PatientClient,
         job: Intent,
-        signals: &Signals,
+        view: V,
+        is_interrupted: Arc<AtomicBool>,
     ) -> anyhow::Result<Self> {
         let name = job.name.cell();
         let tasks = job
@@ -202,25 +175,28 @@ impl<'a> Follower<'a> {
         if writes && !plan.waits {
             destinations.leave_home(&std::env::current_dir()?);
         }
-        let single = plan.selection.single().or((tasks.count == 1).then_some(1)).filter(|_| plan.prints && !is_json);
+        let single = plan
+            .selection
+            .single()
+            .or((tasks.count == 1).then_some(1))
+            .filter(|_| plan.prints && !view.takes_results());
         Ok(Self {
             single,
             last: None,
-            redirection: Redirection::find(io::stdout(), io::stderr()),
+
             has_stale_output: false,
             unpacker: Unpacker {
                 printer: if single.is_some() { Printer::for_one_task() } else { Printer::default() },
                 writer: writes.then(|| {
                     Writer::new(destinations, job.name.clone(), job.id, tasks.count, job.created_at.unwrap_or_default())
                 }),
-                is_interrupted: Arc::clone(&signals.has_come),
+                is_interrupted,
                 unfetched: (0, 0),
             },
             plan,
-            is_json,
             client,
             job,
-            progress: Progress::new(),
+            view,
             held: BTreeMap::new(),
             next: 1,
             failures: 0,
@@ -235,20 +211,16 @@ impl<'a> Follower<'a> {
         })
     }
 
-    fn tasks(&self) -> Tasks {
+    pub fn tasks(&self) -> Tasks {
         self.job.tasks.clone().unwrap_or_default()
-    }
-
-    fn path(&self) -> anyhow::Result<ApiPath> {
-        Ok(intents::path(&self.job.id.to_string())?)
     }
 
     /// Has the node check the stored results, which may change the state of the job.
     async fn check(&mut self) -> anyhow::Result<()> {
-        let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
+        let stored = stored::parse(self.client.get(stored::route(self.job.id, None)).await)?;
         self.missing = stored.missing.into_iter().flatten().filter(|task| self.plan.selection.has(*task)).collect();
         self.missing.sort_unstable();
-        self.job = read(&self.client.get(self.path()?).await?)?;
+        self.job = self.client.read(routes::intent(self.job.id)).await?;
         Ok(())
     }
 
@@ -256,7 +228,7 @@ impl<'a> Follower<'a> {
     async fn refresh(&mut self) -> anyhow::Result<()> {
         let providers = |job: &Intent| job.workloads.iter().filter_map(|workload| workload.node).collect::<Vec<_>>();
         let known = providers(&self.job);
-        self.job = read(&self.client.get(self.path()?).await?)?;
+        self.job = self.client.read(routes::intent(self.job.id)).await?;
         let is_new = |node: &kernel::NodeId| !known.contains(node) && crate::names::of(&node.to_string()).is_none();
         if providers(&self.job).iter().any(is_new) {
             self.client.now().learn_names().await;
@@ -264,42 +236,25 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Follows a job that the user has just stopped. Returns whether all its results have arrived before another signal.
-    async fn follow_stop(&mut self, mut signals: Signals) -> anyhow::Result<bool> {
-        self.unpacker.is_interrupted = Arc::clone(&signals.has_come);
-        self.plan.has_summary = false;
-        let following = async {
-            self.job = read(&self.client.get(self.path()?).await?)?;
-            stop::waiting(&self.job).inspect(|waiting| self.progress.note(&self.job, waiting));
-            self.follow().await?;
-            self.note_files();
-            self.note_cost();
-            self.ensure_complete()
-        };
-        let followed = tokio::select! {
-            followed = following => followed,
-            _ = signals.next() => return Ok(false),
-        };
-        match followed {
-            // Ctrl-C also ends the next program of a pipeline.
-            Err(error) if is_closed(&error) || signals.has_come.load(Ordering::Relaxed) => Ok(false),
-            followed => followed.map(|()| true),
-        }
+    /// Continues after a signal, until the next one sets `is_interrupted`.
+    pub async fn resume(&mut self, is_interrupted: Arc<AtomicBool>) -> anyhow::Result<()> {
+        self.unpacker.is_interrupted = is_interrupted;
+        self.job = self.client.read(routes::intent(self.job.id)).await?;
+        Ok(())
     }
 
     /// Handles the results. If a signal cancels it, the next call continues with the same result.
-    async fn follow(&mut self) -> anyhow::Result<()> {
+    pub async fn follow(&mut self) -> anyhow::Result<()> {
         self.check().await?;
         let may_change = self.plan.waits && !self.tasks().ended;
         let mut watch = Stopwatch::start();
         let mut wait = Duration::ZERO;
         loop {
-            let mut path = results_path(&self.job.id.to_string(), self.after)?
-                .with_query("waitMs", &wait.as_millis().to_string())?;
-            if let Some(task) = self.plan.selection.single() {
-                path = path.with_query("task", &task.to_string())?;
-            }
-            let Results { results, next, more, ended } = read(&self.client.get(path).await?)?;
+            let route = routes::results(self.job.id)
+                .with_query("after", self.after)
+                .with_query("waitMs", wait.as_millis())
+                .with_optional("task", self.plan.selection.single());
+            let Results { results, next, more, ended } = self.client.read(route).await?;
             let is_empty = results.is_empty();
             self.queue.extend(results.into_iter().filter(|result| self.plan.selection.has(result.task)));
             self.after = next;
@@ -313,10 +268,10 @@ impl<'a> Follower<'a> {
                 watch = Stopwatch::start();
             }
             if self.plan.has_summary {
-                self.progress.show_prices(&self.job);
+                self.view.show_prices(&self.job);
             }
-            if self.plan.has_summary && self.plan.waits && !self.is_json {
-                self.progress.show(&self.job);
+            if self.plan.has_summary && self.plan.waits && !self.view.takes_results() {
+                self.view.show_state(&self.job);
             }
             let is_live = !more && !ended && self.print_live().await?;
             let is_over = ended || !more && !self.plan.waits;
@@ -348,7 +303,9 @@ impl<'a> Follower<'a> {
     fn has_delivered_all(&self) -> bool {
         let is_home = match &self.unpacker.writer {
             Some(writer) => writer.remarks.left_out.is_empty(),
-            None => self.plan.writes && self.plan.prints && !self.is_json && self.unpacker.unfetched.0 == 0,
+            None => {
+                self.plan.writes && self.plan.prints && !self.view.takes_results() && self.unpacker.unfetched.0 == 0
+            }
         };
         is_home && self.plan.selection.ranges.is_empty() && !self.has_stale_output && self.ensure_complete().is_ok()
     }
@@ -359,17 +316,18 @@ impl<'a> Follower<'a> {
             return Ok(false);
         };
         loop {
-            let [stdout, stderr] = self.unpacker.printer.printed.map(|offset| offset.to_string());
-            let path = self.path()?.push("output").with_query("task", &task.to_string())?;
-            let path = path.with_query("run", &self.unpacker.printer.run.unwrap_or(0).to_string())?;
-            let path = path.with_query("stdout", &stdout)?.with_query("stderr", &stderr)?;
-            let TaskOutput { run: Some(run), stdout, stderr } = read(&self.client.get(path).await?)? else {
+            let [stdout, stderr] = self.unpacker.printer.printed;
+            let path = routes::task_output(self.job.id).with_query("task", task);
+            let path = path.with_query("run", self.unpacker.printer.run.unwrap_or(0));
+            let path = path.with_query("stdout", stdout).with_query("stderr", stderr);
+            let TaskOutput { run: Some(run), stdout, stderr } = self.client.read(path).await? else {
                 return Ok(false);
             };
-            self.progress.clear();
             self.unpacker.printer.begin(run);
             let streams = [BASE64_STANDARD.decode(stdout)?, BASE64_STANDARD.decode(stderr)?];
-            streams.iter().enumerate().try_for_each(|(stream, bytes)| self.unpacker.printer.print(stream, bytes))?;
+            for (stream, bytes) in streams.iter().enumerate() {
+                self.unpacker.printer.print(stream, bytes, |stream, new| self.view.write(stream, new))?;
+            }
             if self.plan.waits || streams.iter().all(|bytes| (bytes.len() as u64) < worker::messages::MAX_OUTPUT) {
                 return Ok(true);
             }
@@ -381,11 +339,11 @@ impl<'a> Follower<'a> {
         let prints = self.plan.prints && is_new;
         let has_failed = result.failure.is_some();
         self.unreadable.remove(&result.task);
-        if self.is_json && prints {
+        if self.view.takes_results() && prints {
             let archive = result.archive.clone().map(|archive| ResultArchive { data: None, ..archive });
-            terminal::print_line(&serde_json::to_string(&TaskResult { archive, ..result.clone() })?)?;
+            self.view.show_result(&TaskResult { archive, ..result.clone() })?;
         }
-        let prints = prints && !self.is_json;
+        let prints = prints && !self.view.takes_results();
         let is_only = self.tasks().count == 1;
         // Another attempt may follow a failed one. Its errors can't wait for that, but its standard output and the files of a
         // single task do: they go to the user's own folders.
@@ -412,18 +370,18 @@ impl<'a> Follower<'a> {
         if let Some(failure) = result.failure.as_ref().filter(|_| prints && !is_only && is_failure) {
             self.failures += 1;
             if self.failures <= MAX_NOTES {
-                self.progress.note(&self.job, &format!("task {} failed: {}", result.task, failure.reason.cell()));
+                self.view.note(&self.job, &format!("task {} failed: {}", result.task, failure.reason.cell()));
             }
         }
         if result.interrupted {
             self.unpacker.writer.iter_mut().for_each(|writer| writer.table.count_interruption(&result));
             if prints && self.single.is_some() && self.plan.has_summary {
-                self.progress.note(&self.job, "the task was interrupted here");
+                self.view.note(&self.job, "the task was interrupted here");
             }
         }
         for note in result.notes.iter().filter(|_| is_new && (self.plan.has_summary || self.plan.writes)) {
             if self.notes.len() < MAX_NOTES && self.notes.insert(note.clone()) {
-                self.progress.note(&self.job, &note.cell());
+                self.view.note(&self.job, &note.cell());
             }
         }
         let was_interrupted = self.held.get(&result.task).is_some_and(|(earlier, _)| earlier.interrupted);
@@ -447,7 +405,7 @@ impl<'a> Follower<'a> {
             full_name(&self.job)
         );
         if self.notes.insert(note.clone()) {
-            self.progress.note(&self.job, &note);
+            self.view.note(&self.job, &note);
         }
     }
 
@@ -462,7 +420,7 @@ impl<'a> Follower<'a> {
             let note = format!(
                 "interrupted tasks will run again; to fetch their partial files, run `tombolo job stop {name}` first"
             );
-            self.progress.note(&self.job, &note);
+            self.view.note(&self.job, &note);
         }
     }
 
@@ -493,11 +451,11 @@ impl<'a> Follower<'a> {
             }
             if !self.client.waits_after(&error).await? {
                 if let Some(ResultArchive { digest, data: None, .. }) = &result.archive {
-                    stored::parse(self.client.get(stored::path(&self.job.id.to_string(), Some(*digest))?).await)?;
+                    stored::parse(self.client.get(stored::route(self.job.id, Some(*digest))).await)?;
                 }
                 self.unreadable.insert(result.task);
                 if self.unreadable.len() <= MAX_NOTES {
-                    self.progress.note(&self.job, &format!("task {}: {}", result.task, format!("{error:#}").cell()));
+                    self.view.note(&self.job, &format!("task {}: {}", result.task, format!("{error:#}").cell()));
                 }
                 return Ok(());
             }
@@ -512,15 +470,15 @@ impl<'a> Follower<'a> {
         match result.archive.as_ref().filter(|_| uses.files || uses.streams.contains(&true)) {
             None => {}
             Some(ResultArchive { data: Some(data), .. }) => {
-                self.unpacker.unpack(result, uses, &BASE64_STANDARD.decode(data)?[..], || self.progress.clear())?;
+                self.unpacker.unpack(result, uses, &BASE64_STANDARD.decode(data)?[..], |stream, new| {
+                    self.view.write(stream, new)
+                })?;
             }
             Some(ResultArchive { digest, .. }) => {
-                let bytes = self
-                    .client
-                    .now()
-                    .reader(self.path()?.push("results").push_name("digest", &digest.to_string())?)
-                    .await?;
-                block_in_place(|| self.unpacker.unpack(result, uses, bytes, || self.progress.clear()))?;
+                let bytes = self.client.now().reader(routes::result_archive(self.job.id, digest)).await?;
+                block_in_place(|| {
+                    self.unpacker.unpack(result, uses, bytes, |stream, new| self.view.write(stream, new))
+                })?;
             }
         }
         self.unpacker.writer.as_mut().filter(|_| uses.files).map_or(Ok(()), |writer| writer.finish(result))
@@ -528,10 +486,10 @@ impl<'a> Follower<'a> {
 
     fn note_moves(&mut self) {
         let moves = self.unpacker.writer.iter_mut().flat_map(|writer| writer.remarks.take_moves());
-        moves.for_each(|note| self.progress.note(&self.job, &note));
+        moves.for_each(|note| self.view.note(&self.job, &note));
     }
 
-    fn write_table(&mut self) -> anyhow::Result<()> {
+    pub fn write_table(&mut self) -> anyhow::Result<()> {
         let writer = self.unpacker.writer.as_mut().filter(|_| self.plan.selection.ranges.is_empty());
         let written = writer.map_or(Ok(()), Writer::write_table);
         self.note_moves();

@@ -8,74 +8,35 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use clap::Args;
 use daemon::layout::{FAILED, TABLE};
 use orchestrator::intent::Out;
 use packages::SentFolder;
 
 use super::claim;
-use crate::cli::{
+use crate::{
+    Reporter,
+    delivery::versions::numbers,
     packing::{
         decisions::{Undecided, with_decisions},
         listing::{Listing, Purpose, Source, Walk},
     },
-    paths, terminal,
-    workloads::delivery::versions::numbers,
 };
 
-#[derive(Debug, Args)]
-pub(super) struct Sources {
-    /// Copy a file, or a folder's contents, to the job's working folder; can be repeated. Add :PATH to choose a
-    /// destination inside the working folder. Caches, .git and the files listed in .tomboloignore are left out
-    #[arg(long = "in", id = "in", value_name = "SOURCE[:PATH]", value_parser = paths())]
-    pub(super) paths: Vec<PathBuf>,
-    /// Follow symbolic links in the files that are sent, and copy their targets instead of the links
-    #[arg(long)]
-    pub(super) follow_links: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct UnsentArgs {
-    /// Files and folders in the current folder
-    paths: Vec<PathBuf>,
-    /// A folder that the user has named, so that only its contents can stay
-    #[arg(long)]
-    named: Vec<PathBuf>,
-}
-
-/// Prints the paths that stay at home, for a program that packs the files of a job itself.
-pub(super) fn print_unsent(args: &UnsentArgs) -> anyhow::Result<()> {
-    let here = std::env::current_dir()?;
-    let unsent = with_decisions(|undecided| {
-        let mut unsent = Vec::new();
-        for path in args.paths.iter().chain(&args.named) {
-            let mut walk = Walk::new(Purpose::Input, true, undecided);
-            if !args.named.contains(path) && !walk.travels_with(&here, &here.join(path))? {
-                unsent.push(path.clone());
-            } else if path.is_dir() {
-                walk.add_source(&Source::new(path.canonicalize()?, path.clone()))?;
-                unsent.extend(walk.into_left_out()?);
-            }
-        }
-        Ok(unsent)
-    })?;
-    let names: Vec<_> = unsent.iter().map(|path| path.to_string_lossy()).collect();
-    Ok(terminal::print_line(&serde_json::to_string(&names)?)?)
+/// What is copied to a job's working folder.
+pub struct Sources {
+    /// Each is `SOURCE[:PATH]`.
+    pub paths: Vec<PathBuf>,
+    pub follow_links: bool,
 }
 
 impl Sources {
     /// Lists the working folder; `None` without sources. Paths are relative to `base`. `out` is empty unless the job is a sweep.
-    pub(super) fn list(&self, base: &Path, out: &[Out]) -> anyhow::Result<Option<Listing>> {
-        with_decisions(|undecided| self.list_with(base, out, undecided))
+    pub fn list(&self, base: &Path, out: &[Out], user: &dyn Reporter) -> anyhow::Result<Option<Listing>> {
+        with_decisions(user, |undecided| self.list_with(base, out, undecided))
     }
 
     /// Does the same for a command that also lists other files.
-    pub(super) fn list_with(
-        &self,
-        base: &Path,
-        out: &[Out],
-        undecided: &mut Undecided,
-    ) -> anyhow::Result<Option<Listing>> {
+    pub fn list_with(&self, base: &Path, out: &[Out], undecided: &mut Undecided) -> anyhow::Result<Option<Listing>> {
         if self.paths.is_empty() {
             return Ok(None);
         }
@@ -87,7 +48,7 @@ impl Sources {
     }
 
     /// Returns the sources that are folders.
-    pub(super) fn folders(&self) -> anyhow::Result<Vec<SentFolder>> {
+    pub fn folders(&self) -> anyhow::Result<Vec<SentFolder>> {
         let mut folders = Vec::new();
         for written in &self.paths {
             let Source { root, name, .. } = read_source(Path::new(""), written, &[])?;
@@ -153,10 +114,11 @@ mod tests {
     use std::{fs, os::unix::fs::symlink};
 
     use super::*;
+    use crate::events::Silent;
 
     fn list(base: &Path, sources: &str, follow_links: bool) -> anyhow::Result<Listing> {
         let sources = Sources { paths: sources.split(' ').map(PathBuf::from).collect(), follow_links };
-        sources.list(base, &[]).map(Option::unwrap)
+        sources.list(base, &[], &Silent).map(Option::unwrap)
     }
 
     #[test]

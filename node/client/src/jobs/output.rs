@@ -1,8 +1,8 @@
-//! Prints the output of tasks, each byte once: first live, and then the rest from the result.
+//! Passes the output of tasks on, each byte once: first live, and then the rest from the result.
 
-use std::io::{self, IsTerminal as _, Read, Write as _};
+use std::io::{self, Read};
 
-use super::{screen::Filter, transcript::Transcript};
+use super::transcript::Transcript;
 
 /// The run whose output was printed last, and how much of it.
 #[derive(Default)]
@@ -10,11 +10,10 @@ pub(super) struct Printer {
     pub(super) run: Option<u64>,
     /// The bytes of its standard output, and of its standard error.
     pub(super) printed: [u64; 2],
-    filters: [Filter; 2],
+
     /// The number of runs so far.
     pub(super) runs: usize,
-    /// The bytes written to each stream, for all runs together.
-    pub(super) sent: [u64; 2],
+
     /// `None` unless all runs belong to the same task.
     pub(super) transcripts: Option<[Transcript; 2]>,
 }
@@ -34,40 +33,42 @@ impl Printer {
     }
 
     /// Prints new bytes of a stream.
-    pub(super) fn print(&mut self, stream: usize, bytes: &[u8]) -> io::Result<()> {
-        let is_terminal = if stream == 0 { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
+    pub(super) fn print(
+        &mut self,
+        stream: usize,
+        bytes: &[u8],
+        mut write: impl FnMut(usize, &[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
         let unsent = self.transcripts.as_mut().map(|transcripts| transcripts[stream].advance(bytes)).transpose()?;
-        let unsent = unsent.as_deref().unwrap_or(bytes);
-        let shown = if is_terminal { &self.filters[stream].apply(unsent) } else { unsent };
-        if stream == 0 {
-            io::stdout().write_all(shown).and_then(|()| io::stdout().flush())?;
-        } else {
-            // There is no other place to report a failure.
-            let _ = io::stderr().write_all(shown);
-        }
-        self.sent[stream] += shown.len() as u64;
+        write(stream, unsent.as_deref().unwrap_or(bytes))?;
         self.printed[stream] += bytes.len() as u64;
         Ok(())
     }
 
     /// Returns a reader of a whole stream that prints the bytes which are new.
-    pub(super) const fn along<R: Read>(&mut self, stream: usize, whole: R) -> Printing<'_, R> {
-        Printing { printer: self, stream, whole, offset: 0 }
+    pub(super) const fn along<R: Read, W: FnMut(usize, &[u8]) -> io::Result<()>>(
+        &mut self,
+        stream: usize,
+        whole: R,
+        write: W,
+    ) -> Printing<'_, R, W> {
+        Printing { printer: self, stream, whole, write, offset: 0 }
     }
 }
 
-pub(super) struct Printing<'a, R> {
+pub(super) struct Printing<'a, R, W> {
     printer: &'a mut Printer,
     stream: usize,
     whole: R,
+    write: W,
     offset: u64,
 }
 
-impl<R: Read> Read for Printing<'_, R> {
+impl<R: Read, W: FnMut(usize, &[u8]) -> io::Result<()>> Read for Printing<'_, R, W> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.whole.read(buffer)?;
         let known = usize::try_from(self.printer.printed[self.stream].saturating_sub(self.offset)).unwrap_or(count);
         self.offset += count as u64;
-        self.printer.print(self.stream, &buffer[known.min(count)..count]).map(|()| count)
+        self.printer.print(self.stream, &buffer[known.min(count)..count], &mut self.write).map(|()| count)
     }
 }

@@ -1,10 +1,11 @@
 //! Uploads the input of a job: its working folder as archives, the values of its tasks and their standard input.
 
 use std::{
-    io,
+    io::{self, Read as _, Seek as _},
     path::{Path, PathBuf},
 };
 
+use anyhow::{Context as _, ensure};
 use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
 use kernel::Quantity;
 use orchestrator::{
@@ -14,15 +15,17 @@ use orchestrator::{
 use tokio::task::spawn_blocking;
 use worker::values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values};
 
-use super::{input::Sources, preview, scattering, stdin, values};
-use crate::cli::{
-    cells::{listed_paths, size},
-    client::{Client, response::read},
+use super::{input::Sources, placeholders, scattering, values};
+use crate::{
+    Client,
+    events::Event,
     packing::{
         listing::{File, Listing, stamps_of},
         parts::{self, Part},
         upload::{upload, upload_written},
     },
+    read, routes,
+    text::{listed_paths, size},
 };
 
 /// The steps in which a job's storage grows with its input.
@@ -32,18 +35,18 @@ const MAX_ARCHIVES: usize = 250;
 
 /// The input of a job, before its upload.
 #[derive(Default)]
-pub(super) struct Input {
-    pub(super) listing: Option<Listing>,
+pub struct Input {
+    pub listing: Option<Listing>,
     /// The files that only single tasks get, which the listing lacks.
-    pub(super) scattered: Vec<File>,
-    pub(super) values: Values,
-    pub(super) has_stdin: bool,
+    pub scattered: Vec<File>,
+    pub values: Values,
+    pub(crate) has_stdin: bool,
     /// What the user may not expect.
-    pub(super) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// Uploads the files that a document names, relative to `base`, and completes its intent.
-pub(in crate::cli::workloads) async fn upload_for_document(
+pub async fn upload_for_document(
     client: &Client,
     intent: &mut Intent,
     base: &Path,
@@ -53,7 +56,7 @@ pub(in crate::cli::workloads) async fn upload_for_document(
     let sources = Sources { paths, follow_links: files.follows_links };
     let sweep = intent.job().map(|(_, tasks)| tasks).filter(|tasks| tasks.count > 1 || !files.each.is_empty());
     let out = sweep.and_then(|tasks| tasks.worker.as_ref()).map_or(&[][..], |worker| &worker.out);
-    let listing = sources.list(base, out)?;
+    let listing = sources.list(base, out, &*client.reporter)?;
     let input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
     input.upload_for(client, intent).await
 }
@@ -61,7 +64,7 @@ pub(in crate::cli::workloads) async fn upload_for_document(
 impl Input {
     /// Reads the values of an intent's job. Sets the number of its tasks, and its storage if it
     /// `needs_storage`. Paths are relative to `base`.
-    pub(super) fn read(
+    pub fn read(
         base: &Path,
         sources: &Sources,
         mut listing: Option<Listing>,
@@ -108,7 +111,7 @@ impl Input {
             component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(u16::MAX));
         }
         if tasks.count > 1 || !values.lists.is_empty() {
-            notes.extend(preview::unreplaced(component, &values));
+            notes.extend(placeholders::unreplaced(component, &values));
         }
         if needs_storage {
             // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
@@ -120,7 +123,7 @@ impl Input {
     }
 
     /// Returns the notes, after a line about the files that starts with `verb`.
-    pub(super) fn summary(&self, verb: &str) -> Vec<String> {
+    pub fn summary(&self, verb: &str) -> Vec<String> {
         let describe = |listing: &Listing| {
             [format!("{verb} {}", listing.describe(&self.scattered))].into_iter().chain(listing.notes.clone())
         };
@@ -128,7 +131,7 @@ impl Input {
     }
 
     /// Uploads it as the input of the intent's job.
-    pub(super) async fn upload_for(self, client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
+    pub async fn upload_for(self, client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
         if let (Some(reference), Some(worker)) = (self.upload(client, &intent.name).await?, intent.worker_mut()) {
             worker.input = Some(reference);
         }
@@ -136,12 +139,13 @@ impl Input {
     }
 
     /// Uploads it, and returns its reference; `None` if it is empty.
-    pub(super) async fn upload(self, client: &Client, job: &str) -> anyhow::Result<Option<String>> {
-        self.summary("sending").iter().for_each(|line| preview::note(job, line));
+    pub async fn upload(self, client: &Client, job: &str) -> anyhow::Result<Option<String>> {
+        self.summary("sending").iter().for_each(|line| client.reporter.report(Event::Job { name: job, text: line }));
         let Self { listing, scattered, values, has_stdin, .. } = self;
         let mut files = Vec::new();
         if has_stdin {
-            let mut file = spawn_blocking(stdin::save).await??;
+            client.reporter.report(Event::ReadingInput);
+            let mut file = spawn_blocking(save_stdin).await??;
             let digest = upload_written(client, move |to| io::copy(&mut file, to).map(drop)).await?;
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
@@ -159,29 +163,41 @@ impl Input {
             let digests = upload(client, &archives, "packing").await?;
             files.extend(names.into_iter().zip(digests).map(|(name, digest)| LibraryFile { name, digest }));
             let stamps = stamps_of(listing.files.iter().chain(&scattered));
-            warn_of_changes(job, &spawn_blocking(move || stamps.changed()).await?);
+            warn_of_changes(client, job, &spawn_blocking(move || stamps.changed()).await?);
         }
         if !values.lists.is_empty() {
-            let Uploaded { digest, .. } =
-                read(&client.upload("/v1/library/blobs", serde_json::to_vec(&values)?).await?)?;
+            let Uploaded { digest, .. } = read(&client.upload(routes::blobs(), serde_json::to_vec(&values)?).await?)?;
             files.push(LibraryFile { name: VALUES_FILE.to_owned(), digest });
         }
         if files.is_empty() {
             return Ok(None);
         }
-        let JobInput { reference } = read(&client.post("/v1/inputs", &InputBody { files }).await?)?;
+        let JobInput { reference } = read(&client.post(routes::inputs(), &InputBody { files }).await?)?;
         Ok(Some(reference))
     }
 }
 
 /// This isn't an error, because a project's folder often has a growing log that the job never reads.
-fn warn_of_changes(job: &str, changed: &[PathBuf]) {
+fn warn_of_changes(client: &Client, job: &str, changed: &[PathBuf]) {
     if !changed.is_empty() {
         let warning = format!(
             "warning: {} changed while the input was being packed, so the job may get a mix of old and new data. If it needs \
              this data, run it again when no program is writing to the input",
             listed_paths(changed)
         );
-        preview::note(job, &warning);
+        client.reporter.report(Event::Job { name: job, text: &warning });
     }
+}
+
+/// Keeps an endless pipe from filling the temporary folder, which may be in memory.
+const MAX_STDIN: u64 = 1 << 30;
+
+/// Copies all of standard input to a temporary file.
+fn save_stdin() -> anyhow::Result<std::fs::File> {
+    let failed = "cannot copy standard input to a temporary file";
+    let mut file = tempfile::tempfile().context(failed)?;
+    let size = io::copy(&mut io::stdin().lock().take(MAX_STDIN + 1), &mut file).context(failed)?;
+    ensure!(size <= MAX_STDIN, "standard input exceeds {} GiB: send it as a file with --in", MAX_STDIN >> 30);
+    file.rewind()?;
+    Ok(file)
 }

@@ -9,7 +9,7 @@ use daemon::layout::Destinations;
 use ignore::WalkBuilder;
 use kernel::Time;
 
-use crate::cli::workloads::delivery::{
+use crate::delivery::{
     NAMED, list,
     versions::{has_changed_since, numbers},
 };

@@ -17,13 +17,13 @@ use daemon::{
 use kernel::{Digest, IntentId, Time};
 
 use super::{claim, remarks::Remarks};
-use crate::cli::{
-    cells::short_node_id,
-    workloads::delivery::{
+use crate::{
+    delivery::{
         Delivery, cannot_write,
         staging::Staging,
         versions::{is_provisional, move_to_earlier},
     },
+    text::short_node_id,
 };
 
 /// Writes the results of one job.

@@ -12,14 +12,14 @@ use worker::{
     values::{List, Values, as_path},
 };
 
-use crate::cli::{
-    client::Client,
+use crate::{
+    Client,
     packing::listing::{File, Listing},
-    workloads::intents,
+    routes,
 };
 
 /// Removes and returns the files at or below these paths, sorted by name. Their folders stay.
-pub(super) fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<Vec<File>> {
+pub fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<Vec<File>> {
     let is_named = |file: &File| !file.is_folder && file.name.ancestors().any(|ancestor| paths.contains(ancestor));
     let affected: BTreeSet<_> =
         listing.files.iter().filter(|file| is_named(file)).flat_map(|file| file.path.ancestors()).collect();
@@ -45,13 +45,13 @@ fn below<'a>(files: &'a [File], path: &Path) -> &'a [File] {
 }
 
 /// Returns the disk space that a slot needs for these files.
-pub(super) fn storage(files: &[File], values: &Values) -> u64 {
+pub fn storage(files: &[File], values: &Values) -> u64 {
     let size = |task| values.paths(task).iter().flat_map(|path| below(files, path)).map(|file| file.size).sum::<u64>();
     SUPPLY_COPIES * (1..=u32::try_from(values.count()).unwrap_or(u32::MAX)).map(size).max().unwrap_or(0)
 }
 
 /// Returns a note if only some values of a list are paths, which suggests a typing error or a coincidence.
-pub(super) fn mismatch(files: &[File], list: &List) -> Option<String> {
+pub(crate) fn mismatch(files: &[File], list: &List) -> Option<String> {
     let first = |is_path: bool| {
         list.values.iter().find(|value| as_path(value).is_some_and(|path| below(files, &path).is_empty() != is_path))
     };
@@ -64,7 +64,7 @@ pub(super) fn mismatch(files: &[File], list: &List) -> Option<String> {
 }
 
 /// Returns a note if the new input of a job lacks one of its paths. Values that look unlike the files may be other parameters.
-pub(super) fn missing(files: &[File], paths: &BTreeSet<PathBuf>) -> Option<String> {
+pub fn missing(files: &[File], paths: &BTreeSet<PathBuf>) -> Option<String> {
     let (absent, present): (Vec<_>, Vec<_>) = paths.iter().partition(|path| below(files, path).is_empty());
     let kinds: BTreeSet<_> = present.iter().map(|path| (path.components().count(), path.extension())).collect();
     let path = absent.iter().find(|path| kinds.contains(&(path.components().count(), path.extension())))?;
@@ -76,7 +76,7 @@ pub(super) fn missing(files: &[File], paths: &BTreeSet<PathBuf>) -> Option<Strin
 }
 
 /// Returns the paths that an existing job scatters.
-pub(super) async fn paths_of(client: &Client, job: &str) -> anyhow::Result<BTreeSet<PathBuf>> {
-    let ScatteredInput { paths } = client.read(intents::path(job)?.push("scattered")).await?;
+pub async fn paths_of(client: &Client, job: &str) -> anyhow::Result<BTreeSet<PathBuf>> {
+    let ScatteredInput { paths } = client.read(routes::scattered(job)).await?;
     Ok(paths.into_iter().map(PathBuf::from).collect())
 }

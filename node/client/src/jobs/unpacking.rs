@@ -1,16 +1,23 @@
-//! Reads the archive of a result: prints its output, and has its files written.
+//! Reads the archive of a result: passes its output on, and has its files written.
 
 use std::{
     io::{self, Read},
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, atomic::AtomicBool},
 };
 
 use archive::{Details, Entry, Kind};
-use daemon::{api::schema::TaskResult, layout::read_entries};
+use daemon::{
+    api::schema::{Checkpoint, Intent, TaskResult},
+    clock,
+    layout::{Destinations, read_entries},
+};
+use orchestrator::intent::{Out, OutKind};
+use tokio::task::block_in_place;
 use worker::archive::{DELETED, FILES, STREAMS};
 
 use super::{output::Printer, results::Writer};
+use crate::{Client, delivery::versions::move_to_earlier, routes, text::Cell as _};
 
 /// The parts of a result to use.
 #[derive(Clone, Copy)]
@@ -44,12 +51,7 @@ fn stage(writer: &mut Writer, task: u32, has_failed: bool, path: &Path, entry: E
 }
 
 /// Passes a checkpoint to the writer, as if the task had written it to the output `folder`.
-pub(super) fn stage_checkpoint(
-    writer: &mut Writer,
-    task: u32,
-    folder: &Path,
-    mut bytes: impl Read,
-) -> anyhow::Result<()> {
+fn stage_checkpoint(writer: &mut Writer, task: u32, folder: &Path, mut bytes: impl Read) -> anyhow::Result<()> {
     read_entries(&mut bytes, &AtomicBool::new(false), |entry| {
         stage(writer, task, false, &folder.join(&entry.path), entry)
     })
@@ -57,13 +59,13 @@ pub(super) fn stage_checkpoint(
 }
 
 impl Unpacker {
-    /// Reads an archive; calls `before_output` before it prints.
+    /// Reads an archive; `write` takes the new bytes of each stream.
     pub(super) fn unpack(
         &mut self,
         result: &TaskResult,
         uses: Uses,
         mut bytes: impl Read,
-        mut before_output: impl FnMut(),
+        mut write: impl FnMut(usize, &[u8]) -> io::Result<()>,
     ) -> anyhow::Result<()> {
         let task = result.task;
         let has_failed = result.failure.is_some();
@@ -72,9 +74,8 @@ impl Unpacker {
             let path = &entry.path.clone();
             if let Some(stream) = STREAMS.iter().position(|name| path == Path::new(name) && entry.kind == Kind::File) {
                 let bytes: &mut dyn Read = if uses.streams[stream] {
-                    before_output();
                     self.printer.begin(result.run);
-                    &mut self.printer.along(stream, entry.content)
+                    &mut self.printer.along(stream, entry.content, &mut write)
                 } else {
                     entry.content
                 };
@@ -109,4 +110,33 @@ impl Unpacker {
         );
         Ok(())
     }
+}
+
+/// Writes checkpoints to `checkpoints/JOB/TASK`, and calls `on_written` with the folder of each.
+pub async fn write_checkpoints(
+    client: &Client,
+    job: &Intent,
+    checkpoints: &[Checkpoint],
+    on_written: impl Fn(&Checkpoint, &Path),
+) -> anyhow::Result<()> {
+    let name = job.name.cell();
+    let out = Out { path: format!("checkpoints/{name}"), shared: None, kind: OutKind::Folder };
+    let root = PathBuf::from(&out.path);
+    let mut writer = Writer::new(Destinations::new(vec![out], true), job.name.clone(), job.id, 1, clock::wall());
+    let tell = |note: &String| client.step(&format!("{name}: {note}"));
+    for checkpoint in checkpoints {
+        let task = checkpoint.task;
+        let number = checkpoint.task.to_string();
+        let bytes = client.reader(routes::checkpoint(job.id, &number)).await?;
+        block_in_place(|| stage_checkpoint(&mut writer, task, &root, bytes))?;
+        let folder = root.join(&number);
+        if folder.exists() {
+            writer.remarks.aside.extend(move_to_earlier(&root, &[number.into()])?);
+        }
+        writer.finish(&TaskResult { task, ..TaskResult::default() })?;
+        writer.remarks.take_moves().iter().for_each(tell);
+        on_written(checkpoint, &folder);
+    }
+    writer.notes(false).iter().for_each(tell);
+    Ok(())
 }

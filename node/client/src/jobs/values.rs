@@ -17,9 +17,8 @@ use worker::{
     values::{List, Values},
 };
 
-use super::{columns, preview::unknown_names};
-use crate::cells;
-use crate::cli::packing::listing::File;
+use super::{columns, placeholders::unknown_names};
+use crate::{packing::listing::File, text::count};
 
 /// The most bytes of a value, and of a file with values.
 const MAX_VALUE: usize = 4 << 10;
@@ -140,7 +139,7 @@ impl Reader<'_> {
             && let Some((table, title_lines)) = columns::find_header(text, delimiter, &self.names)
         {
             if title_lines > 0 {
-                self.notes.push(format!("skipped {} above the header of {source}", cells::count(title_lines, "line")));
+                self.notes.push(format!("skipped {} above the header of {source}", count(title_lines, "line")));
             }
             return Some(table);
         }

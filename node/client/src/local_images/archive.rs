@@ -38,8 +38,8 @@ pub(super) trait Store {
 }
 
 #[derive(Debug)]
-pub(crate) struct Imported {
-    pub(crate) manifest: Digest,
+pub struct Imported {
+    pub manifest: Digest,
     /// The size of the layers that no earlier import has.
     pub(crate) new_bytes: u64,
 }

@@ -2,7 +2,7 @@
 
 use std::{
     env,
-    io::{self, Seek as _, Write as _},
+    io::{Seek as _, Write as _},
     process::{Child, Stdio},
     time::Duration,
 };
@@ -14,7 +14,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use tokio::{process::Command, time::error::Elapsed};
 
 use super::oci::{self, Descriptor};
-use crate::{cells::Cell as _, terminal};
+use crate::{Client, Reporter, events::Event, text::Cell as _};
 
 /// The variable that names the program.
 const PROGRAM: &str = "TOMBOLO_DOCKER";
@@ -28,7 +28,7 @@ pub(super) struct Engine(String);
 
 /// An image in an engine.
 #[derive(Clone)]
-pub(crate) struct Image {
+pub struct Image {
     engine: Engine,
     pub(super) name: String,
     /// The digest of its configuration or, in containerd's image store, of its manifest.
@@ -147,13 +147,13 @@ impl Engine {
     }
 
     /// Builds an image for the providers' `platform`, unless the user has chosen one.
-    pub(super) async fn build(&self, build: &Build, platform: Option<&str>) -> anyhow::Result<Image> {
+    pub(super) async fn build(&self, client: &Client, build: &Build, platform: Option<&str>) -> anyhow::Result<Image> {
         let program = &self.0;
         let image = build.image.cell();
         let is_chosen = build.has_platform || env::var_os("DOCKER_DEFAULT_PLATFORM").is_some();
         let platform = platform.filter(|_| !is_chosen);
         let target = platform.map_or(String::new(), |platform| format!(" for {}", platform.cell()));
-        terminal::eprint_line(&format!("building {image} with {program}{target}"));
+        client.step(&format!("building {image} with {program}{target}"));
         let mut command = Command::new(program);
         command.arg("build").arg(format!("--tag={}", build.image)).args(&build.options);
         command.args(platform.map(|platform| format!("--platform={platform}")));
@@ -161,7 +161,7 @@ impl Engine {
         command.args(env::var_os("BUILDX_BUILDER").map(|_| "--load"));
         // Podman's default format drops HEALTHCHECK and SHELL.
         command.arg("--").arg(&build.context).envs(&build.secrets).env("BUILDAH_FORMAT", "docker");
-        command.stdin(Stdio::null()).stdout(io::stderr()).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(client.reporter.build_output()).kill_on_drop(true);
         if let Some(text) = &build.inline {
             let mut file = tempfile::tempfile().context("cannot create a temporary Dockerfile")?;
             file.write_all(text.as_bytes()).and_then(|()| file.rewind())?;
@@ -192,12 +192,13 @@ pub(super) async fn require(name: &str) -> anyhow::Result<Image> {
 }
 
 /// Returns the image with this name that an engine has built or loaded. Most users of registry images have no engine at all.
-pub(super) async fn find_unpublished(name: &str) -> Option<Image> {
+pub(super) async fn find_unpublished(name: &str, reporter: &dyn Reporter) -> Option<Image> {
     for engine in Engine::installed() {
         match engine.inspect(name).await {
             Ok(image) => return Some(image).filter(|image| image.is_unpublished),
             Err(error) if error.is::<Elapsed>() => {
-                terminal::eprint_line(&format!("note: cannot check whether {} is a local image: {error}", name.cell()));
+                let note = format!("cannot check whether {} is a local image: {error}", name.cell());
+                reporter.report(Event::Note(&note));
             }
             Err(_) => {}
         }

@@ -23,15 +23,17 @@ use super::{
     watched::Watched,
 };
 use crate::{
-    cli::client::{Client, api_path::ApiPath, blob_writer},
-    terminal,
+    Client,
+    connection::blob_writer,
+    events::{Activity, Metered},
+    read, routes,
 };
 
 /// The longest silence of an engine. Docker copies the whole image before it sends the first byte, and a slow disk copies some
 /// 50 GB in this time.
 const EXPORT_TIMEOUT: Duration = Duration::from_mins(20);
 
-pub(crate) enum Input {
+pub enum Input {
     Engine(engine::Image),
     /// `-` is standard input.
     File(PathBuf),
@@ -47,12 +49,12 @@ struct Library {
 }
 
 impl Input {
-    pub(crate) async fn from_engine(name: &str) -> anyhow::Result<Self> {
+    pub async fn from_engine(name: &str) -> anyhow::Result<Self> {
         engine::require(name).await.map(Self::Engine)
     }
 }
 
-pub(crate) async fn import(client: &Client, input: Input, item: &str, revision: &str) -> anyhow::Result<Imported> {
+pub async fn import(client: &Client, input: Input, item: &str, revision: &str) -> anyhow::Result<Imported> {
     let library = Library::open(client, item, revision).await?;
     let imported = tokio::task::spawn_blocking(move || match input {
         Input::Engine(image) => library.read_engine(&image),
@@ -63,14 +65,14 @@ pub(crate) async fn import(client: &Client, input: Input, item: &str, revision: 
     });
     let imported = imported.await??;
     let body = ImportBody { item: item.to_owned(), revision: revision.to_owned(), manifest: imported.manifest };
-    client.post("/v1/library/images", &body).await?;
+    client.post(routes::import_image(), &body).await?;
     Ok(imported)
 }
 
 impl Library {
     async fn open(client: &Client, item: &str, revision: &str) -> anyhow::Result<Self> {
         let mut library = Self { client: client.clone(), layers: BTreeMap::new(), current: BTreeMap::new() };
-        let mut revisions: Vec<Revision> = client.read("/v1/library").await?;
+        let mut revisions: Vec<Revision> = client.read(routes::library()).await?;
         revisions.retain(|revision| {
             revision.from.is_none() && (revision.item == item || revision.item.starts_with(IMPORTED))
         });
@@ -98,12 +100,12 @@ impl Library {
     }
 
     async fn document<T: DeserializeOwned>(&self, digest: &str) -> Option<T> {
-        self.client.read(blob_path(digest)?).await.ok()
+        read(&self.client.get(routes::blob(digits(digest))).await.ok()?).ok()
     }
 
     /// Returns whether a layer is still intact. The node then keeps it for the new revision.
     fn has(&self, layer: &Descriptor) -> bool {
-        blob_path(&layer.digest).is_some_and(|path| Handle::current().block_on(self.client.has(path)).unwrap_or(false))
+        Handle::current().block_on(self.client.has(routes::blob(digits(&layer.digest)))).unwrap_or(false)
     }
 
     fn read_engine(&self, image: &engine::Image) -> anyhow::Result<Imported> {
@@ -133,7 +135,8 @@ impl Library {
     }
 
     fn read(&self, input: impl Read) -> anyhow::Result<Imported> {
-        terminal::stream("importing", |counter| archive::read(counter.wrap_read(input), self))
+        let meter = self.client.reporter.begin(Activity::Stream { name: "importing" });
+        archive::read(Metered(input, meter), self)
     }
 }
 
@@ -145,8 +148,4 @@ impl Store for Library {
     fn add(&self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
         blob_writer::upload(&self.client, write)
     }
-}
-
-fn blob_path(digest: &str) -> Option<ApiPath> {
-    ApiPath::from("/v1/library/blobs").push_name("DIGEST", digits(digest)).ok()
 }

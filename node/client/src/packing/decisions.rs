@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::OpenOptions,
-    io::{self, IsTerminal as _, Read as _, Write as _},
+    io::{self, Read as _, Write as _},
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
 };
@@ -12,29 +12,33 @@ use anyhow::{Context as _, bail};
 use rustix::fs::{Access, access};
 
 use super::rules::RULES;
-use crate::cli::{
-    cells::{Cell as _, listed_paths},
-    terminal,
+use crate::{
+    Reporter,
+    events::Event,
+    text::{Cell as _, listed_paths},
 };
 
 /// The files that need a decision. Only [`with_decisions`] makes one, so no listing can go unchecked.
-pub(crate) struct Undecided {
+pub struct Undecided {
     paths: BTreeSet<PathBuf>,
     /// Their patterns, by the file that is to record them.
     patterns: BTreeMap<PathBuf, BTreeSet<String>>,
 }
 
-/// Lists all files of a command. If some need a decision, asks at a terminal and lists them again, or else refuses.
-pub(crate) fn with_decisions<T>(mut list: impl FnMut(&mut Undecided) -> anyhow::Result<T>) -> anyhow::Result<T> {
+/// Lists all files of a command. If some need a decision, asks the user and lists them again, or else refuses.
+pub fn with_decisions<T>(
+    user: &dyn Reporter,
+    mut list: impl FnMut(&mut Undecided) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     loop {
         let mut undecided = Undecided { paths: BTreeSet::new(), patterns: BTreeMap::new() };
         let listed = list(&mut undecided);
         if undecided.paths.is_empty() {
             return listed;
         }
-        match undecided.ask()? {
-            Some(sends) => undecided.record(sends)?,
-            None => undecided.refuse()?,
+        match user.decide(&undecided.paths)? {
+            Some(sends) => undecided.record(user, sends)?,
+            None => undecided.refuse(user)?,
         }
     }
 }
@@ -56,39 +60,21 @@ impl Undecided {
         Ok(())
     }
 
-    /// Returns whether to send them; `None` if nobody has said so.
-    fn ask(&self) -> io::Result<Option<bool>> {
-        if cfg!(test) || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-            return Ok(None);
-        }
-        terminal::eprint_line("These hidden files may hold secrets, or settings that your program needs:");
-        self.paths.iter().for_each(|path| terminal::eprint_line(&format!("  {}", path.display().to_string().cell())));
-        write!(
-            io::stderr(),
-            "Send them? Whoever receives them can read them. [y/n, or Enter to edit {RULES} yourself] "
-        )?;
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        Ok(match &*answer.trim().to_lowercase() {
-            "y" | "yes" => Some(true),
-            "n" | "no" => Some(false),
-            _ => None,
-        })
-    }
-
-    fn record(&self, sends: bool) -> anyhow::Result<()> {
+    fn record(&self, user: &dyn Reporter, sends: bool) -> anyhow::Result<()> {
         for (file, patterns) in &self.patterns {
             append(file, patterns, sends).with_context(|| format!("cannot record the answer in {}", file.display()))?;
-            terminal::eprint_line(&format!("recorded the answer in {}", file.display().to_string().cell()));
+            user.report(Event::Step(&format!("recorded the answer in {}", file.display().to_string().cell())));
         }
         Ok(())
     }
 
-    fn refuse(&self) -> anyhow::Result<()> {
+    fn refuse(&self, user: &dyn Reporter) -> anyhow::Result<()> {
         for (file, patterns) in &self.patterns {
             let file = file.display().to_string().cell();
-            terminal::eprint_line(&format!("Add these lines to {file}, without the ! for a file that must stay here:"));
-            patterns.iter().for_each(|pattern| terminal::eprint_line(&format!("!{pattern}")));
+            user.report(Event::Step(&format!(
+                "Add these lines to {file}, without the ! for a file that must stay here:"
+            )));
+            patterns.iter().for_each(|pattern| user.report(Event::Step(&format!("!{pattern}"))));
         }
         bail!(
             "hidden files may hold secrets, or settings that your program needs: decide on {} by adding the lines \
@@ -131,7 +117,10 @@ mod tests {
     use std::{ffi::OsStr, fs};
 
     use super::*;
-    use crate::cli::packing::listing::{Purpose, Source, Walk};
+    use crate::{
+        events::Silent,
+        packing::listing::{Purpose, Source, Walk},
+    };
 
     #[test]
     fn recorded_answer_covers_exactly_the_files_that_were_named() {
@@ -149,7 +138,7 @@ mod tests {
             };
             names.into_iter().for_each(write);
             fs::write(root.join(RULES), "no line end").unwrap();
-            list().1.record(sends).unwrap();
+            list().1.record(&Silent, sends).unwrap();
 
             fs::create_dir(root.join("sub")).unwrap();
             [&b".ab"[..], b".b1", b".cd", b".f", b"sub/.a*"].into_iter().for_each(write);

@@ -16,7 +16,7 @@ use super::{
     listing::{File, bytes_of},
     parts::Part,
 };
-use crate::cli::client::stamps::Stamp;
+use crate::stamps::Stamp;
 
 /// Reading fewer bytes takes no noticeable time.
 const LARGE: u64 = 1 << 20;

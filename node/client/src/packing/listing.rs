@@ -11,53 +11,55 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use archive::MAX_DEPTH;
 use compose::Permitted;
+use kernel::Digest;
 
-pub(crate) use super::rules::{Purpose, RULES};
 use super::{
     decisions::Undecided,
     rules::{Entry, Rules, Scope, Verdict},
 };
-use crate::cli::{
-    cells::{count, listed_paths, size},
-    client::stamps::{Links, Stamp, Stamps},
+use crate::{
+    stamps::{Links, Stamp, Stamps},
+    text::{count, listed_paths, size},
 };
+
+pub use super::rules::{Purpose, RULES};
 
 /// The most links that a path may lead through, as in Linux.
 const MAX_HOPS: usize = 40;
 
 /// A file, a link or a folder that travels.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct File {
+pub struct File {
     /// Its path on this machine.
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
     /// Its path below the working folder or the mount.
-    pub(crate) name: PathBuf,
-    pub(crate) size: u64,
-    pub(crate) is_folder: bool,
-    pub(crate) mode: u32,
+    pub name: PathBuf,
+    pub size: u64,
+    pub is_folder: bool,
+    pub mode: u32,
     /// The state of a regular file when it was listed.
     pub(crate) stamp: Option<Stamp>,
 }
 
 /// The contents of a working folder or a mount.
 #[derive(Debug, Default)]
-pub(crate) struct Listing {
+pub struct Listing {
     /// In the order of their paths, each folder before its contents.
-    pub(crate) files: Vec<File>,
-    pub(crate) left_out: Vec<PathBuf>,
-    pub(crate) notes: Vec<String>,
+    pub files: Vec<File>,
+    pub left_out: Vec<PathBuf>,
+    pub notes: Vec<String>,
 }
 
 /// A file or a folder to list.
-pub(crate) struct Source {
+pub struct Source {
     /// Without links.
-    pub(crate) root: PathBuf,
+    pub root: PathBuf,
     /// Its path in the listing.
-    pub(crate) name: PathBuf,
+    pub name: PathBuf,
     /// Whether the user has chosen that path, so that it may replace the files of earlier sources.
-    pub(crate) replaces: bool,
+    pub replaces: bool,
     /// The paths below it that are left out, unless `.tomboloignore` includes them or their folder.
-    pub(crate) results: BTreeSet<PathBuf>,
+    pub results: BTreeSet<PathBuf>,
 }
 
 /// The links that are replaced by their targets.
@@ -69,7 +71,7 @@ enum Following {
 }
 
 /// Lists sources, one after another.
-pub(crate) struct Walk<'a> {
+pub struct Walk<'a> {
     rules: Rules,
     following: Following,
     undecided: &'a mut Undecided,
@@ -85,18 +87,18 @@ pub(crate) struct Walk<'a> {
 }
 
 impl File {
-    pub(crate) fn new(path: PathBuf, name: PathBuf, metadata: &Metadata) -> Self {
+    pub fn new(path: PathBuf, name: PathBuf, metadata: &Metadata) -> Self {
         let size = if metadata.is_file() { metadata.len() } else { 0 };
         Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp: Stamp::read(metadata) }
     }
 
-    pub(crate) const fn is_link(&self) -> bool {
+    pub const fn is_link(&self) -> bool {
         !self.is_folder && self.stamp.is_none()
     }
 }
 
 impl Source {
-    pub(crate) const fn new(root: PathBuf, name: PathBuf) -> Self {
+    pub const fn new(root: PathBuf, name: PathBuf) -> Self {
         Self { root, name, replaces: false, results: BTreeSet::new() }
     }
 }
@@ -112,12 +114,19 @@ pub(crate) fn stamps_of<'a>(files: impl IntoIterator<Item = &'a File>) -> Stamps
 }
 
 impl Listing {
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         bytes_of(&self.files)
     }
 
+    /// Returns a digest of the names, sizes and modification times of the files.
+    pub fn digest(&self) -> anyhow::Result<Digest> {
+        let states =
+            self.files.iter().map(|file| (file.name.as_os_str(), file.size, file.stamp.map(|stamp| stamp.modified)));
+        Ok(Digest::of(&serde_json::to_vec(&Vec::from_iter(states))?))
+    }
+
     /// Describes the files, together with the `scattered` ones that have been taken out.
-    pub(crate) fn describe(&self, scattered: &[File]) -> String {
+    pub fn describe(&self, scattered: &[File]) -> String {
         let files = self.files.iter().chain(scattered).filter(|file| !file.is_folder).count();
         let part = if scattered.is_empty() { String::new() } else { format!(" ({} scattered)", scattered.len()) };
         let names = listed_paths(&self.left_out);
@@ -127,7 +136,7 @@ impl Listing {
 }
 
 impl<'a> Walk<'a> {
-    pub(crate) const fn new(purpose: Purpose, follows_links: bool, undecided: &'a mut Undecided) -> Self {
+    pub const fn new(purpose: Purpose, follows_links: bool, undecided: &'a mut Undecided) -> Self {
         Self {
             rules: Rules::new(purpose),
             following: if follows_links { Following::All } else { Following::None },
@@ -141,12 +150,12 @@ impl<'a> Walk<'a> {
         }
     }
 
-    pub(crate) fn for_container(permitted: Permitted, undecided: &'a mut Undecided) -> Self {
+    pub fn for_container(permitted: Permitted, undecided: &'a mut Undecided) -> Self {
         Self { following: Following::Permitted(permitted), ..Self::new(Purpose::Container, false, undecided) }
     }
 
     /// Adds a file or a folder that the user has named, and that travels whatever the rules say about it.
-    pub(crate) fn add_source(&mut self, source: &Source) -> anyhow::Result<()> {
+    pub fn add_source(&mut self, source: &Source) -> anyhow::Result<()> {
         let root = &source.root;
         let metadata = fs::metadata(root).with_context(|| format!("cannot read {}", root.display()))?;
         if !source.name.as_os_str().is_empty() {
@@ -160,12 +169,12 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns whether a path would travel with the folder `root`.
-    pub(crate) fn travels_with(&mut self, root: &Path, path: &Path) -> anyhow::Result<bool> {
+    pub fn travels_with(&mut self, root: &Path, path: &Path) -> anyhow::Result<bool> {
         self.rules.travels_with(root, path)
     }
 
     /// Returns the names that stay at home, for a caller that sends the others itself.
-    pub(crate) fn into_left_out(mut self) -> anyhow::Result<Vec<PathBuf>> {
+    pub fn into_left_out(mut self) -> anyhow::Result<Vec<PathBuf>> {
         self.report_undecided()?;
         Ok(self.left_out)
     }
@@ -175,7 +184,7 @@ impl<'a> Walk<'a> {
         open.try_for_each(|(_, root, below)| self.undecided.add(root, below))
     }
 
-    pub(crate) fn finish(mut self) -> anyhow::Result<Listing> {
+    pub fn finish(mut self) -> anyhow::Result<Listing> {
         self.report_undecided()?;
         self.check_links()?;
         let Self { files, mut left_out, replaced, .. } = self;

@@ -16,29 +16,26 @@ use super::{
     listing::{File, Listing, RULES, Source, Walk, stamps_of},
     parts, upload,
 };
-use crate::cli::{
-    cells::listed_paths,
-    client::{Client, response::read},
-};
+use crate::{Client, read, routes, text::listed_paths};
 
 /// The most parts of a mount, which a manifest allows.
 const MAX_PARTS: usize = 2048;
 
 /// A mount whose files have been listed.
-pub(crate) struct LocalMount {
+pub struct LocalMount {
     /// Without links.
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
     /// Its path as the user knows it.
-    pub(crate) shown: String,
+    pub shown: String,
     /// What stands for it in an intent until it has been stored.
-    pub(crate) reference: String,
+    pub reference: String,
     /// Whether it is a file, which then has the name [`SINGLE_FILE`] in its folder.
-    pub(crate) is_file: bool,
-    pub(crate) listing: Listing,
+    pub is_file: bool,
+    pub listing: Listing,
 }
 
 impl LocalMount {
-    pub(crate) fn list(path: &Path, shown: String, mut walk: Walk<'_>) -> anyhow::Result<Self> {
+    pub fn list(path: &Path, shown: String, mut walk: Walk<'_>) -> anyhow::Result<Self> {
         let path = path.canonicalize().with_context(|| format!("cannot read {shown}"))?;
         let is_file = path.is_file();
         ensure!(is_file || path.is_dir(), "{shown} is not a regular file or a folder: save its data to a file");
@@ -91,7 +88,7 @@ impl LocalMount {
         Ok(())
     }
 
-    pub(crate) async fn upload(&self, client: &Client) -> anyhow::Result<FolderParts> {
+    pub async fn upload(&self, client: &Client) -> anyhow::Result<FolderParts> {
         self.upload_files(client, &self.listing.files).await
     }
 
@@ -101,7 +98,7 @@ impl LocalMount {
     }
 
     /// Stores the files, and makes an intent refer to them. Returns a warning if they have changed meanwhile.
-    pub(crate) async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
+    pub async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
         let parts = self.upload_files(client, &self.with_mount_points(intent)?).await?;
         let stamps = stamps_of(&self.listing.files);
         let changed = spawn_blocking(move || stamps.changed());
@@ -124,6 +121,6 @@ impl LocalMount {
 /// Makes uploaded parts the current version of the folder at a path, and returns its reference.
 pub(crate) async fn store_parts(client: &Client, path: &Path, parts: FolderParts) -> anyhow::Result<String> {
     let body = FolderBody { name: local_folder::name(path), parts };
-    let StoredFolder { reference } = read(&client.post("/v1/library/folders", &body).await?)?;
+    let StoredFolder { reference } = read(&client.post(routes::folders(), &body).await?)?;
     Ok(reference)
 }

@@ -101,7 +101,7 @@ mod tests {
     use std::{collections::BTreeSet, path::PathBuf};
 
     use super::*;
-    use crate::cli::{client::stamps::Stamp, packing::listing::bytes_of};
+    use crate::{packing::listing::bytes_of, stamps::Stamp};
 
     fn file(name: impl Into<PathBuf>, size: u64) -> File {
         let stamp = Stamp { inode: (0, 0), size, modified: (0, 0), changed: (0, 0) };

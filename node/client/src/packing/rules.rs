@@ -19,7 +19,7 @@ use ignore::{
 };
 
 /// The file with the user's rules, written like `.gitignore`.
-pub(crate) const RULES: &str = ".tomboloignore";
+pub const RULES: &str = ".tomboloignore";
 const MAX_RULES: usize = 1 << 20;
 const NODE_MODULES: &str = "node_modules";
 /// The bit in the mode of a folder that all users share.
@@ -54,7 +54,7 @@ static SECRETS: LazyLock<Gitignore> = LazyLock::new(|| {
 
 /// What the files are for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// A job's working folder.
     Input,
     /// A job's mount, or a revision in the library.
@@ -272,7 +272,9 @@ impl Lines {
 
 fn patterns(lists: &[&str]) -> Gitignore {
     let mut builder = GitignoreBuilder::new(".");
-    let built =
-        lists.iter().flat_map(|list| list.split(' ')).try_fold(&mut builder, |it, line| it.add_line(None, line));
+    let built = lists
+        .iter()
+        .flat_map(|list| list.split(' '))
+        .try_fold(&mut builder, |builder, line| builder.add_line(None, line));
     built.and_then(|builder| builder.build()).unwrap_or_else(|_| Gitignore::empty())
 }

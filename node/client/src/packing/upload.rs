@@ -9,13 +9,11 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 use anyhow::ensure;
 use daemon::api::schema::{FileAttributes, FolderParts, LibraryFile, LibraryRoom, RoomBody};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use indicatif::ProgressBar;
 use kernel::Digest;
 use tokio::task::spawn_blocking;
 use worker::archive::Hashing;
@@ -25,16 +23,18 @@ use super::{
     listing::{File, bytes_of},
     parts::Part,
 };
-use crate::cli::{
-    cells::size,
-    client::{Client, Unresponsive, api_path::ApiPath, blob_writer, response::read},
-    terminal,
+use crate::{
+    Client,
+    connection::blob_writer,
+    error::Unresponsive,
+    events::{Activity, Meter, Silent},
+    read, routes,
+    text::size,
+    wait,
 };
 
 /// The parts that are uploaded at once. The node hashes each one on a single core, and waits for the disk after each.
 const UPLOADS: usize = 4;
-/// The time between two checks while an upload waits for room.
-const ROOM_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A part that a blocking thread can read.
 #[derive(Clone)]
@@ -47,23 +47,24 @@ struct OwnedPart {
 /// Advances a bar by the size of one part, however often that is read.
 #[derive(Clone)]
 struct Progress {
-    whole: ProgressBar,
+    whole: Arc<dyn Meter>,
     /// The bytes that it has added to the bar.
     counted: Arc<AtomicU64>,
     size: u64,
 }
 
-/// Uploads parts, and returns their digests in the same order. A terminal shows a bar with this name.
+/// Uploads parts, and returns their digests in the same order. The transfer has this name.
 pub(crate) async fn upload(client: &Client, parts: &[Part<'_>], name: &str) -> anyhow::Result<Vec<Digest>> {
     wait_for_room(client, parts).await.map_err(explain_removal)?;
     let cache = digest_cache::open();
-    let bar = terminal::transfer(name, parts.iter().map(|part| bytes_of(part.files())).sum());
+    let bytes = parts.iter().map(|part| bytes_of(part.files())).sum();
+    let bar = client.reporter.begin(Activity::Transfer { name, bytes });
     let uploads = stream::iter(parts.iter().enumerate()).map(async |(index, part)| {
-        let digest = upload_part(client, OwnedPart::new(*part, &bar), cache.clone()).await?;
+        let digest = upload_part(client, OwnedPart::new(*part, Arc::clone(&bar)), cache.clone()).await?;
         anyhow::Ok((index, digest))
     });
     let uploaded = uploads.buffer_unordered(UPLOADS).try_collect::<Vec<_>>().await;
-    bar.finish_and_clear();
+    bar.finish();
     let mut uploaded = uploaded.map_err(explain_removal)?;
     uploaded.sort_by_key(|(index, _)| *index);
     Ok(uploaded.into_iter().map(|(_, digest)| digest).collect())
@@ -89,7 +90,7 @@ pub(crate) async fn upload_folder(client: &Client, parts: &[Part<'_>], name: &st
 /// Fails if the node's library has no room for these parts. Waits if the workloads of borrowers take that room.
 pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow::Result<()> {
     let ask = async |bytes, digests| -> anyhow::Result<LibraryRoom> {
-        read(&client.post("/v1/library/room", &RoomBody { bytes, digests }).await?)
+        read(&client.post(routes::library_room(), &RoomBody { bytes, digests }).await?)
     };
     let total = parts.iter().map(|part| part.size()).sum();
     let room = ask(total, Vec::new()).await?;
@@ -103,7 +104,7 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
     let mut needed = 0;
     for part in parts {
         if part.size() <= room.size {
-            let owned = OwnedPart::new(*part, &ProgressBar::hidden());
+            let owned = OwnedPart::new(*part, Arc::new(Silent));
             let entry = cache.as_ref().and_then(|cache| Entry::of(cache, *part));
             let digest = match entry.as_ref().map(Entry::recall) {
                 Some(Recall::Unchanged(digest)) => digest,
@@ -125,10 +126,10 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
     }
 
     let mut is_announced = false;
-    loop {
-        let room = ask(needed, sizes.keys().copied().collect()).await?;
-        if needed <= room.available {
-            return Ok(());
+    wait::until_true(async || {
+let room = ask(needed, sizes.keys().copied().collect()).await?;
+if needed <= room.available {
+return Ok(true);
         }
         let shortage = format!(
             "the files need {}, but your node's library only has room for {} of its {}",
@@ -142,10 +143,10 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
              raise the node's library.size"
         );
         if !std::mem::replace(&mut is_announced, true) {
-            terminal::eprint_line(&format!("{shortage}: waiting for the workloads of its borrowers to end"));
+            client.step(&format!("{shortage}: waiting for the workloads of its borrowers to end"));
         }
-        tokio::time::sleep(ROOM_INTERVAL).await;
-    }
+        Ok(false)
+}).await
 }
 
 /// Uploads the bytes that a blocking function writes.
@@ -183,7 +184,7 @@ async fn send_if_missing(client: &Client, part: &OwnedPart, digest: Digest) -> a
 }
 
 async fn has(client: &Client, digest: Digest) -> anyhow::Result<bool> {
-    client.has(ApiPath::from("/v1/library/blobs").push_name("digest", &digest.to_string())?).await
+    client.has(routes::blob(digest)).await
 }
 
 async fn digest_of(part: &OwnedPart) -> anyhow::Result<Digest> {
@@ -208,8 +209,8 @@ fn explain_removal(error: anyhow::Error) -> anyhow::Error {
 }
 
 impl OwnedPart {
-    fn new(part: Part<'_>, bar: &ProgressBar) -> Self {
-        let progress = Progress { whole: bar.clone(), counted: Arc::default(), size: bytes_of(part.files()) };
+    fn new(part: Part<'_>, whole: Arc<dyn Meter>) -> Self {
+        let progress = Progress { whole, counted: Arc::default(), size: bytes_of(part.files()) };
         Self { files: part.files().into(), is_archive: matches!(part, Part::Archive(_)), progress }
     }
 
@@ -241,7 +242,7 @@ impl Progress {
     fn advance_to(&self, position: u64) {
         let position = position.min(self.size);
         let before = self.counted.fetch_max(position, Ordering::Relaxed);
-        self.whole.inc(position.saturating_sub(before));
+        self.whole.advance(position.saturating_sub(before));
     }
 }
 

@@ -3,67 +3,94 @@
 //! User text always stays one path segment. So a mistyped name may select another object of the same kind, but never
 //! another API call.
 
+use std::{fmt::Display, marker::PhantomData};
+
 use daemon::api::schema::ApiError;
 use reqwest::Url;
 
-/// A path and its query.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ApiPath {
-    segments: Vec<String>,
+/// A route of the API. A GET request returns a `Reply`, and a POST or PUT request takes a `Body`.
+pub struct Route<Reply = (), Body = ()> {
+    path: ApiPath,
+    types: PhantomData<fn(Body) -> Reply>,
+}
+
+/// The path and the query of any route.
+#[derive(Debug, Clone)]
+pub struct ApiPath {
+    /// Each `{ARGUMENT}` in it stands for one of the names, and is what errors call that.
+    pattern: &'static str,
+    /// Ids or names that the user has typed, or the daemon has returned.
+    names: Vec<String>,
     query: Vec<(&'static str, String)>,
 }
 
-impl From<&'static str> for ApiPath {
-    /// Takes a constant path, such as `/v1/zones`.
-    fn from(path: &'static str) -> Self {
-        let segments = path.trim_start_matches('/').split('/').map(str::to_owned).collect();
-        Self { segments, query: Vec::new() }
+impl<Reply, Body> Route<Reply, Body> {
+    pub(super) const fn new(pattern: &'static str, names: Vec<String>) -> Self {
+        Self { path: ApiPath { pattern, names, query: Vec::new() }, types: PhantomData }
+    }
+
+    /// Adds a query parameter. The request fails if its value is empty.
+    pub fn with_query(self, field: &'static str, value: impl Display) -> Self {
+        self.with_optional(field, Some(value))
+    }
+
+    /// Adds a query parameter if it has a value.
+    pub fn with_optional(self, field: &'static str, value: Option<impl Display>) -> Self {
+        Self { path: self.path.with_optional(field, value), ..self }
+    }
+}
+
+impl<Reply, Body> Clone for Route<Reply, Body> {
+    fn clone(&self) -> Self {
+        Self { path: self.path.clone(), types: PhantomData }
+    }
+}
+
+impl<Reply, Body> From<Route<Reply, Body>> for ApiPath {
+    fn from(route: Route<Reply, Body>) -> Self {
+        route.path
     }
 }
 
 impl ApiPath {
-    /// Appends an id or a name that the user typed or the daemon returned; `argument` is the command's name for it in
-    /// errors.
-    ///
-    /// # Errors
-    /// If the text is empty, for example from an unset shell variable, or can't be a path segment.
-    pub(crate) fn push_name(mut self, argument: &'static str, text: &str) -> Result<Self, ApiError> {
-        let text = trim_name(argument, text)?;
-        // URLs can't have these segments: `.` and `..` are resolved away, and parsers strip tabs and line breaks.
-        if matches!(text, "." | "..") || text.contains(['\t', '\n', '\r']) {
-            return Err(refused(format!("{argument} {text:?} is not a valid id or name")));
-        }
-        self.segments.push(text.to_owned());
-        Ok(self)
-    }
-
-    /// Appends a constant segment, such as `share`.
-    pub(crate) fn push(mut self, word: &'static str) -> Self {
-        self.segments.push(word.to_owned());
+    /// Adds a query parameter if it has a value.
+    pub fn with_optional(mut self, field: &'static str, value: Option<impl Display>) -> Self {
+        self.query.extend(value.map(|value| (field, value.to_string())));
         self
     }
 
-    /// Adds a query parameter.
+    /// Returns the full URL of this path at a daemon.
     ///
     /// # Errors
-    /// If the text is empty.
-    pub(crate) fn with_query(mut self, field: &'static str, text: &str) -> Result<Self, ApiError> {
-        self.query.push((field, trim_name(field, text)?.to_owned()));
-        Ok(self)
-    }
-
-    /// Returns the full URL of this path at a daemon.
-    pub(crate) fn to_url(&self, base: &Url) -> Url {
+    /// If a name or a value is empty, for example from an unset shell variable, or a name can't be a path segment.
+    pub(crate) fn to_url(&self, base: &Url) -> Result<Url, ApiError> {
+        let mut names = self.names.iter();
+        let mut segments = Vec::new();
+        for segment in self.pattern.split('/').skip(1) {
+            segments.push(match segment.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
+                Some(argument) => segment_of(argument, names.next().map_or("", String::as_str))?,
+                None => segment,
+            });
+        }
         let mut url = base.clone();
-        // Can't fail: `Client` accepts only base URLs with a host, and those can have a path.
+        // This can't fail: the address of an endpoint has a host, and so can have a path.
         if let Ok(mut path) = url.path_segments_mut() {
-            path.pop_if_empty().extend(&self.segments);
+            path.pop_if_empty().extend(segments);
         }
-        if !self.query.is_empty() {
-            url.query_pairs_mut().extend_pairs(&self.query);
+        for (field, value) in &self.query {
+            url.query_pairs_mut().append_pair(field, trim_name(field, value)?);
         }
-        url
+        Ok(url)
     }
+}
+
+fn segment_of<'a>(argument: &str, text: &'a str) -> Result<&'a str, ApiError> {
+    let text = trim_name(argument, text)?;
+    // URLs can't have these segments: `.` and `..` are resolved away, and parsers strip tabs and line breaks.
+    if matches!(text, "." | "..") || text.contains(['\t', '\n', '\r']) {
+        return Err(refused(format!("{argument} {text:?} is not a valid id or name")));
+    }
+    Ok(text)
 }
 
 /// Trims a text; an empty one is an error.
@@ -80,11 +107,12 @@ fn refused(detail: String) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::routes;
 
     fn removed(node: &str) -> Result<String, String> {
         let base = Url::parse("http://127.0.0.1:7410").map_err(|error| error.to_string())?;
-        let path = ApiPath::from("/v1/domain/members").push_name("NODE", node).map_err(|error| error.to_string())?;
-        Ok(path.to_url(&base).to_string())
+        let url = routes::member(node).path.to_url(&base);
+        url.map(String::from).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -120,15 +148,11 @@ mod tests {
     #[test]
     fn any_value_stays_one_parameter_of_the_query() {
         let base = Url::parse("https://host/behind/").unwrap();
-        let path = ApiPath::from("/v1/intents")
-            .push_name("ID", "a&b")
-            .unwrap()
-            .push("logs")
-            .with_query("workload", "x&from=9 ü");
+        let route = routes::logs("a&b").with_query("workload", "x&from=9 ü");
         assert_eq!(
-            path.unwrap().to_url(&base).as_str(),
+            route.path.to_url(&base).unwrap().as_str(),
             "https://host/behind/v1/intents/a&b/logs?workload=x%26from%3D9+%C3%BC"
         );
-        assert!(ApiPath::from("/v1/intents").with_query("workload", "").is_err());
+        assert!(routes::intents().with_query("workload", "").path.to_url(&base).is_err());
     }
 }

@@ -1,5 +1,4 @@
-//! `tombolo volume fetch`: brings home what containers have written to mounted folders and files. The commands that see a workload
-//! end do the same.
+//! Brings home what containers have written to mounted folders and files.
 //!
 //! The daemon only knows whether a volume is home. It may belong to another user, so the paths stay with the user's own state.
 //!
@@ -14,91 +13,96 @@ use std::{
     fs, io,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 use anyhow::{Context as _, anyhow, ensure};
-use clap::Args;
 use daemon::api::schema::{Intent, LocalMount as Mounted, Volume, VolumeState};
 use durable::SmallFile;
 use kernel::{Digest, IntentId, Span};
 use pod_files::merge::FETCHED;
-use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::task::spawn_blocking;
 use volume_sync::{Holes, VolumeId};
 
 use self::changes::{Home, Known};
 use super::{
-    export, meter,
-    remote::{self, Patience, interruptible},
+    export,
+    remote::{self, Patience},
     select,
     staging::{self, SNAPSHOT},
 };
 use crate::{
-    cells::{Cell as _, count},
-    cli::{
-        Global,
-        client::{Client, complete},
-        packing::{listing::File, mount::LocalMount},
-        paths, terminal,
-        workloads::{delivery::Delivery, intents},
-    },
+    Client,
+    delivery::Delivery,
+    events::Event,
+    intents,
+    packing::{listing::File, mount::LocalMount},
+    routes,
+    text::Cell as _,
 };
 
-/// Enough for either node to restart.
-const PATIENCE: Patience = Patience { timeout: Span::secs(60) };
 /// Enough for a connection to come back.
 const CHECK_PATIENCE: Patience = Patience { timeout: Span::secs(15) };
 
-#[derive(Debug, Args)]
-pub(super) struct FetchArgs {
-    /// The workload's name, id, or a prefix of its id
-    #[arg(value_name = "APP", add = complete::intents())]
-    application: String,
-    /// The project's folder, if it has moved, or if the workload was submitted on another machine
-    #[arg(long, value_name = "FOLDER", value_parser = paths())]
-    to: Option<PathBuf>,
-    #[command(flatten)]
-    patience: Patience,
+/// The absolute paths of a workload's writable mounts, by their names in the workload.
+pub type Paths = BTreeMap<String, PathBuf>;
+
+/// Writable mounts of a workload, with the volumes that stand for them.
+pub struct Mounts {
+    pub intent: Intent,
+    pub volumes: Vec<(Volume, Mounted)>,
 }
 
-/// The absolute paths of a workload's writable mounts, by their names in the workload.
-pub(crate) type Paths = BTreeMap<String, PathBuf>;
+impl Mounts {
+    pub async fn all(client: &Client, application: &str) -> anyhow::Result<Self> {
+        let intent: Intent = client.read(routes::intent(application)).await?;
+        Ok(Self { volumes: mounted(client, intent.id).await?, intent })
+    }
 
-pub(super) async fn fetch(global: &Global, args: FetchArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let intent: Intent = client.read(intents::path(&args.application)?).await?;
-    let volumes = mounted(&client, intent.id).await?;
-    if let Some(project) = &args.to {
+    /// Returns those that aren't home, of services that no longer run. Returns `None` if all mounts are home.
+    pub async fn ended(client: &Client, id: IntentId) -> anyhow::Result<Option<Self>> {
+        let mut volumes = mounted(client, id).await?;
+        volumes.retain(|(_, mount)| !mount.is_home);
+        if volumes.is_empty() {
+            return Ok(None);
+        }
+        let intent: Intent = client.read(routes::intent(id)).await?;
+        volumes.retain(|(volume, _)| volume.state != VolumeState::InUse || !intents::is_live(&intent));
+        Ok(Some(Self { intent, volumes }))
+    }
+
+    /// Remembers that they are in this project's folder.
+    pub fn move_to(&self, project: &Path) -> anyhow::Result<()> {
         let project = project.canonicalize().with_context(|| format!("cannot use {}", project.display()))?;
         let path = |volume: &Volume, mount: &Mounted| {
             let inner = archive::inside(mount.path.as_ref()).or_else(|| archive::inside(volume.names().1.as_ref()))?;
             Some((mount.path.clone(), project.join(inner)))
         };
-        remember(intent.id, volumes.iter().filter_map(|(volume, mount)| path(volume, mount)).collect())?;
+        remember(self.intent.id, self.volumes.iter().filter_map(|(volume, mount)| path(volume, mount)).collect())
     }
-    bring_all(global, args.patience, &intent, &volumes).await?;
-    let paths: Vec<_> = volumes.iter().map(|(_, mount)| &mount.path).collect();
-    let text = format!("fetched {} of {}", count(paths.len(), "mount"), intent.name.cell());
-    meter::report(global, &json!({ "id": intent.id, "mounts": paths }), &text)
-}
 
-/// Brings home the mounts of a workload's services that no longer run.
-pub(crate) async fn bring_home(global: &Global, id: IntentId) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let mut volumes = mounted(&client, id).await?;
-    volumes.retain(|(_, mount)| !mount.is_home);
-    if volumes.is_empty() {
-        return Ok(());
+    /// Brings them home. A mount that fails doesn't hold back the others.
+    pub async fn fetch(&self, client: &Client, patience: Patience) -> anyhow::Result<()> {
+        let Self { intent, volumes } = self;
+        let paths = paths_of(intent.id);
+        let mut result = Ok(());
+        for (volume, mount) in volumes {
+            let brought = async {
+                let path = path_of(client, intent, &paths, mount)?;
+                let brought = bring(client, patience, intent, volume, mount, path).await;
+                // Only the text is kept, since a broken pipe among the causes would count as success.
+                brought.map_err(|error| anyhow!("{error:#}; to try again, run `{}`", command(client, intent)))
+            };
+            result = result.and(brought.await.with_context(|| not_home(mount)));
+        }
+        result
     }
-    let intent: Intent = client.read(intents::path(&id.to_string())?).await?;
-    volumes.retain(|(volume, _)| volume.state != VolumeState::InUse || !intents::is_live(&intent));
-    interruptible(bring_all(global, PATIENCE, &intent, &volumes)).await
 }
 
 /// Returns whether a workload was submitted here with writable mounts.
-pub(crate) fn has_mounts(id: IntentId) -> bool {
+pub fn has_mounts(id: IntentId) -> bool {
     !paths_of(id).is_empty()
 }
 
@@ -106,15 +110,15 @@ pub(crate) fn has_mounts(id: IntentId) -> bool {
 ///
 /// # Errors
 /// If one of them can't be fetched now.
-pub(crate) async fn check_unfetched(global: &Global, intent: &Intent) -> anyhow::Result<bool> {
-    let mut volumes = mounted(&Client::find(global)?, intent.id).await?;
+pub async fn check_unfetched(client: &Client, intent: &Intent) -> anyhow::Result<bool> {
+    let mut volumes = mounted(client, intent.id).await?;
     volumes.retain(|(_, mount)| !mount.is_home);
     let paths = paths_of(intent.id);
     for (volume, mount) in &volumes {
-        path_of(global, intent, &paths, mount).with_context(|| not_home(mount))?;
+        path_of(client, intent, &paths, mount).with_context(|| not_home(mount))?;
         let attempt = async |client: &Client, _: &_| Ok(remote::connect(client, volume, false).await?.list().await?);
         let action = format!("reaching {}", volume.name);
-        CHECK_PATIENCE.retry(global, &action, attempt).await.with_context(|| not_home(mount))?;
+        CHECK_PATIENCE.retry(client, &action, attempt).await.with_context(|| not_home(mount))?;
     }
     Ok(!volumes.is_empty())
 }
@@ -123,13 +127,13 @@ fn not_home(mount: &Mounted) -> String {
     format!("cannot fetch {} from its provider", mount.path.cell())
 }
 
-fn command(global: &Global, intent: &Intent) -> String {
-    global.command(&format!("tombolo volume fetch {}", intent.name.cell()))
+fn command(client: &Client, intent: &Intent) -> String {
+    client.locator.command(&format!("tombolo volume fetch {}", intent.name.cell()))
 }
 
-fn path_of<'a>(global: &Global, intent: &Intent, paths: &'a Paths, mount: &Mounted) -> anyhow::Result<&'a PathBuf> {
+fn path_of<'a>(client: &Client, intent: &Intent, paths: &'a Paths, mount: &Mounted) -> anyhow::Result<&'a PathBuf> {
     let remedy =
-        || format!("its place on this machine is unknown: run `{} --to PROJECT_FOLDER`", command(global, intent));
+        || format!("its place on this machine is unknown: run `{} --to PROJECT_FOLDER`", command(client, intent));
     paths.get(&mount.path).with_context(remedy)
 }
 
@@ -141,29 +145,8 @@ async fn mounted(client: &Client, id: IntentId) -> anyhow::Result<Vec<(Volume, M
     Ok(volumes.into_iter().filter_map(|volume| Some((volume.clone(), volume.local?))).collect())
 }
 
-/// A mount that fails doesn't hold back the others.
-async fn bring_all(
-    global: &Global,
-    patience: Patience,
-    intent: &Intent,
-    volumes: &[(Volume, Mounted)],
-) -> anyhow::Result<()> {
-    let paths = paths_of(intent.id);
-    let mut result = Ok(());
-    for (volume, mount) in volumes {
-        let brought = async {
-            let path = path_of(global, intent, &paths, mount)?;
-            let brought = bring(global, patience, intent, volume, mount, path).await;
-            // Only the text is kept, since a broken pipe among the causes would count as success.
-            brought.map_err(|error| anyhow!("{error:#}; to try again, run `{}`", command(global, intent)))
-        };
-        result = result.and(brought.await.with_context(|| not_home(mount)));
-    }
-    result
-}
-
 async fn bring(
-    global: &Global,
+    client: &Client,
     patience: Patience,
     intent: &Intent,
     volume: &Volume,
@@ -171,11 +154,11 @@ async fn bring(
     path: &Path,
 ) -> anyhow::Result<()> {
     let temporary = staging::temporary()?;
-    let store = match export::download(global, patience, volume, Path::new(""), temporary.path()).await {
+    let store = match export::download(client, patience, volume, Path::new(""), temporary.path()).await {
         // Its workload may have failed before the volume was created.
         Err(error) if error.downcast_ref() == Some(&volume_sync::Error::NotFound) => {
-            terminal::eprint_line(&format!("note: the provider has no copy of {}", mount.path.cell()));
-            return mark_home(global, intent, volume).await;
+            client.note(&format!("the provider has no copy of {}", mount.path.cell()));
+            return mark_home(client, intent, volume).await;
         }
         store => store?,
     };
@@ -197,26 +180,27 @@ async fn bring(
         is_outdated: volume.mounts.is_empty() && volume.names().1.ends_with(".old"),
     };
     let mut delivery = Delivery::new(intent.name.clone(), intent.id, mount.created_at);
+    let reporter = Arc::clone(&client.reporter);
     let apply = move || {
         let notes = home.apply(open, &mut known, &mut delivery);
         let all = notes.iter().flatten().cloned().chain(delivery.report.notes());
-        all.for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
+        all.for_each(|note| reporter.report(Event::Note(&note.cell())));
         notes?;
         anyhow::Ok(file.write_json(&known)?)
     };
     spawn_blocking(apply).await??;
-    mark_home(global, intent, volume).await
+    mark_home(client, intent, volume).await
 }
 
-async fn mark_home(global: &Global, intent: &Intent, volume: &Volume) -> anyhow::Result<()> {
+async fn mark_home(client: &Client, intent: &Intent, volume: &Volume) -> anyhow::Result<()> {
     if volume.state != VolumeState::InUse || !intents::is_live(intent) {
-        Client::find(global)?.post_empty(select::path(volume)?.push("fetched")).await?;
+        client.relocate()?.post_empty(routes::volume_fetched(&volume.id)).await?;
     }
     Ok(())
 }
 
 /// Fails if the paths of mounts couldn't be stored.
-pub(crate) fn check_paths(paths: &Paths) -> anyhow::Result<()> {
+pub fn check_paths(paths: &Paths) -> anyhow::Result<()> {
     if !paths.is_empty() {
         let folder = state_folder()?;
         let failure = || format!("cannot write to {}: set XDG_STATE_HOME to another folder", folder.display());
@@ -226,7 +210,7 @@ pub(crate) fn check_paths(paths: &Paths) -> anyhow::Result<()> {
 }
 
 /// Stores where a workload's mounts are. Those of its earlier versions stay, since their volumes do.
-pub(crate) fn remember(id: IntentId, new: Paths) -> anyhow::Result<()> {
+pub fn remember(id: IntentId, new: Paths) -> anyhow::Result<()> {
     if new.is_empty() {
         return Ok(());
     }
@@ -237,13 +221,13 @@ pub(crate) fn remember(id: IntentId, new: Paths) -> anyhow::Result<()> {
 }
 
 /// Returns whether files have ever come home to a path.
-pub(crate) fn has_come_home(path: &Path) -> bool {
+pub fn has_come_home(path: &Path) -> bool {
     folder_of(path).is_ok_and(|folder| folder.exists())
 }
 
 /// Adds the list of what has come home to a mount, so that its provider takes these versions as the start of the user's changes.
 /// Returns the file with the list, which must exist until the mount is stored.
-pub(crate) async fn add_fetched(
+pub async fn add_fetched(
     client: &Client,
     application: &str,
     paths: &Paths,

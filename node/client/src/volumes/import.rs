@@ -1,17 +1,11 @@
-//! `tombolo volume import` and `restore`: replace the content of a volume.
+//! Replaces the content of a volume with an archive, a folder or a backup.
 
-use std::{
-    fs::File,
-    io::{self, IsTerminal as _, Read},
-    path::PathBuf,
-};
+use std::{io::Read, path::PathBuf};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use clap::Args;
 use daemon::api::schema::{Volume, VolumeState};
-use serde_json::json;
 use tempfile::TempDir;
-use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId, Volumes};
+use volume_sync::{Error, Holes, Progress, Store, Summary, Transfer, VolumeId, Volumes};
 
 use super::{
     backup, meter,
@@ -20,76 +14,44 @@ use super::{
     staging::{self, SNAPSHOT},
 };
 use crate::{
-    cells::{Cell as _, count, size},
-    cli::{
-        Global,
-        client::{Client, complete},
-        exit::WrongUsage,
-        paths, terminal,
-    },
+    Client,
+    events::Metered,
+    text::{Cell as _, size},
 };
 
-#[derive(Debug, Args)]
-pub(super) struct ImportArgs {
-    /// The volume, as APP/VOLUME
-    #[arg(add = complete::volumes())]
-    volume: String,
-    /// A tar archive (plain, gzip or zstd), a folder, or - for an archive on standard input
-    #[arg(value_parser = paths())]
-    source: PathBuf,
-    /// Remove this many leading folders from the paths in the archive
-    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
-    strip_components: usize,
-    /// Overwrite the old files directly, if the provider has no room for both them and the new ones; a failure then loses them
-    #[arg(long, requires = "replace")]
-    in_place: bool,
-    #[command(flatten)]
-    writer: Writer,
+/// How new files are written to volumes.
+pub struct Writer {
+    /// Whether the files that a volume already has may be deleted.
+    pub replace: bool,
+    /// The user and the group for all files, instead of the original ones.
+    pub owner: Option<(u32, u32)>,
+    pub patience: Patience,
 }
 
-#[derive(Debug, Args)]
-pub(super) struct RestoreArgs {
-    /// The workload, or a single volume as APP/VOLUME
-    #[arg(value_name = "APP", add = complete::intents())]
-    name: String,
-    /// The backup's number, from `tombolo volume backups`
-    backup: u64,
-    #[command(flatten)]
-    writer: Writer,
+/// Where the new files come from.
+pub enum Input {
+    Folder(PathBuf),
+    /// A tar archive, and the number of leading folders to remove from its paths.
+    Archive(Box<dyn Read + Send>, usize),
 }
 
-#[derive(Debug, Args)]
-struct Writer {
-    /// Delete the files that the volume already has
-    #[arg(long)]
-    replace: bool,
-    /// Set the owner of all files to these numeric ids, instead of keeping the original owners
-    #[arg(long, value_name = "USER:GROUP", value_parser = parse_owner)]
-    owner: Option<(u32, u32)>,
-    #[command(flatten)]
-    patience: Patience,
-}
-
-pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<()> {
-    let ImportArgs { volume, source, strip_components, in_place, writer } = args;
-    let all = select::all(&Client::find(global)?).await?;
-    let volume = select::one(&all, &volume)?;
-    let archive: Option<Box<dyn Read + Send>> = if source == *"-" {
-        ensure!(!io::stdin().is_terminal(), WrongUsage("pipe an archive into this command, or name a file".into()));
-        Some(Box::new(io::stdin()))
-    } else if source.is_dir() {
-        ensure!(strip_components == 0, WrongUsage("--strip-components only applies to archives".into()));
-        None
-    } else {
-        Some(Box::new(File::open(&source).with_context(|| format!("cannot read {}", source.display()))?))
+/// Fills one of `all` volumes. Calls `on_written` once it has the new files.
+pub async fn import(
+    client: &Client,
+    writer: &Writer,
+    all: &[Volume],
+    volume: &Volume,
+    input: Input,
+    old_files: OldFiles,
+    on_written: impl Fn(&Volume, &Summary) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    writer.check(client, all, volume).await?;
+    let source = match input {
+        Input::Archive(archive, strip) => Source::unpack(client, volume, archive, strip).await?,
+        Input::Folder(path) => Source::Folder(path),
     };
-    writer.check(global, &all, &volume).await?;
-    let source = match archive {
-        Some(archive) => Source::unpack(&volume, archive, strip_components).await?,
-        None => Source::Folder(source),
-    };
-    let is_empty = source.check_size(&volume).await? == 0;
-    let old = writer.inspect(global, &volume).await?;
+    let is_empty = source.check_size(client, volume).await? == 0;
+    let old = writer.inspect(client, volume).await?;
     let would_only_delete = old.has_files && source.open().has_only_folders(VolumeId::ONLY).await?;
     let name = &volume.name;
     match &source {
@@ -102,24 +64,29 @@ pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<
         ),
         _ => {}
     }
-    let old_files = if old.has_files && !in_place { OldFiles::Kept } else { OldFiles::Overwritten };
-    writer.write(global, &volume, &source, old_files).await?;
+    let old_files = if old.has_files { old_files } else { OldFiles::Overwritten };
+    on_written(volume, &writer.write(client, volume, &source, old_files).await?)?;
     if writer.owner.is_none()
         && let Some(before) = old.owner
         && let Ok(after) = source.open().owner_of(VolumeId::ONLY).await
     {
-        note_new_owner(before, after);
+        note_new_owner(client, before, after);
     }
-    note_next_step(&volume);
+    note_next_step(client, volume);
     Ok(())
 }
 
-pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Result<()> {
-    let RestoreArgs { name, backup: number, writer } = args;
-    let client = Client::find(global)?;
-    let (application, only) = select::split(&name);
-    let saved = backup::find(&client, application, number).await?.volumes;
-    let all = select::all(&client).await?;
+/// Fills the volumes of `APP`, or only `APP/VOLUME`, from a backup. Calls `on_written` for each of them.
+pub async fn restore(
+    client: &Client,
+    writer: &Writer,
+    name: &str,
+    number: u64,
+    on_written: impl Fn(&Volume, &Summary) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let (application, only) = select::split(name);
+    let saved = backup::find(client, application, number).await?.volumes;
+    let all = select::all(client).await?;
     let mut volumes = Vec::new();
     for name in only.map_or(saved, |name| vec![name.to_owned()]) {
         let has_id =
@@ -133,28 +100,28 @@ pub(super) async fn restore(global: &Global, args: RestoreArgs) -> anyhow::Resul
                 )
             })?,
         };
-        writer.check(global, &all, &volume).await?;
-        let archive = backup::archive(&Client::find(global)?, application, number, &name, Holes::LeftOut).await?;
-        let source = Source::unpack(&volume, Box::new(archive), 0).await?;
-        source.check_size(&volume).await?;
+        writer.check(client, &all, &volume).await?;
+        let archive = backup::archive(&client.relocate()?, application, number, &name, Holes::LeftOut).await?;
+        let source = Source::unpack(client, &volume, Box::new(archive), 0).await?;
+        source.check_size(client, &volume).await?;
         volumes.push((volume, source));
     }
     // The other volumes are incomplete before the first is finished, so that no service starts on a mixture of old and new.
     for (volume, source) in volumes.iter().skip(1) {
         let begun =
-            writer.copy(global, volume, source, OldFiles::Overwritten, async |transfer| transfer.precopy().await).await;
+            writer.copy(client, volume, source, OldFiles::Overwritten, async |transfer| transfer.precopy().await).await;
         begun.map_err(|error| explain(error, volume, source, OldFiles::Overwritten))?;
     }
     for (volume, source) in &volumes {
-        writer.write(global, volume, source, OldFiles::Overwritten).await?;
+        on_written(volume, &writer.write(client, volume, source, OldFiles::Overwritten).await?)?;
     }
     let is_restored = |volume: &Volume| volumes.iter().any(|(restored, _)| restored == volume);
     for other in all.iter().filter(|other| {
         only.is_none() && other.names().0 == application && !other.mounts.is_empty() && !is_restored(other)
     }) {
-        terminal::eprint_line(&format!("note: {} isn't in this backup, so it is unchanged", other.name.cell()));
+        client.note(&format!("{} isn't in this backup, so it is unchanged", other.name.cell()));
     }
-    volumes.first().into_iter().for_each(|(volume, _)| note_next_step(volume));
+    volumes.first().into_iter().for_each(|(volume, _)| note_next_step(client, volume));
     Ok(())
 }
 
@@ -167,7 +134,7 @@ struct OldState {
 
 /// What happens to the files of a volume while new ones arrive.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OldFiles {
+pub enum OldFiles {
     Kept,
     Overwritten,
 }
@@ -180,18 +147,23 @@ enum Source {
 
 impl Source {
     /// Reads the whole archive, so that a damaged one leaves the volume as it is.
-    async fn unpack(volume: &Volume, archive: Box<dyn Read + Send>, strip: usize) -> anyhow::Result<Self> {
+    async fn unpack(
+        client: &Client,
+        volume: &Volume,
+        archive: Box<dyn Read + Send>,
+        strip: usize,
+    ) -> anyhow::Result<Self> {
         let folder = staging::temporary()?;
         let store = staging::open(folder.path())?;
         let filled = store.clone();
-        let reading = meter::counting("reading the archive", move |counter| {
-            Ok(filled.read_tar(SNAPSHOT, counter.wrap_read(archive), strip))
+        let reading = meter::counting(client, "reading the archive", move |counter| {
+            Ok(filled.read_tar(SNAPSHOT, Metered(archive, counter), strip))
         });
         let summary = reading.await?.map_err(|error| staging::explain(error, folder.path()));
         let summary = summary.with_context(|| format!("cannot read the archive, so {} is unchanged", volume.name))?;
         if let Some(top) = summary.top_folder {
-            terminal::eprint_line(&format!(
-                "warning: all files are in the folder '{}'. If they belong at the top of the volume, repeat the import with --replace --strip-components {}",
+            client.warn(&format!(
+                "all files are in the folder '{}'. If they belong at the top of the volume, repeat the import with --replace --strip-components {}",
                 top.cell(),
                 strip + 1
             ));
@@ -207,8 +179,8 @@ impl Source {
     }
 
     /// Returns the space that the files need, if the volume has that much.
-    async fn check_size(&self, Volume { name, size_bytes, .. }: &Volume) -> anyhow::Result<u64> {
-        let listing = meter::waiting("measuring the files", self.open().list()).await?;
+    async fn check_size(&self, client: &Client, Volume { name, size_bytes, .. }: &Volume) -> anyhow::Result<u64> {
+        let listing = meter::waiting(client, "measuring the files", self.open().list()).await?;
         let needed: u64 = listing.volumes.iter().map(|volume| volume.bytes).sum();
         ensure!(
             size_bytes.is_none_or(|limit| needed <= limit),
@@ -222,7 +194,7 @@ impl Source {
 
 impl Writer {
     /// Fails early, before a large archive is read.
-    async fn check(&self, global: &Global, all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
+    async fn check(&self, client: &Client, all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
         select::require_stopped(all, volume)?;
         if self.replace {
             return Ok(());
@@ -230,10 +202,10 @@ impl Writer {
         let attempt = async |client: &Client, _: &_| {
             Self::check_empty(&remote::connect(client, volume, false).await?, volume).await
         };
-        self.patience.retry(global, &format!("checking {}", volume.name), attempt).await
+        self.patience.retry(client, &format!("checking {}", volume.name), attempt).await
     }
 
-    async fn inspect(&self, global: &Global, volume: &Volume) -> anyhow::Result<OldState> {
+    async fn inspect(&self, client: &Client, volume: &Volume) -> anyhow::Result<OldState> {
         let attempt = async |client: &Client, _: &_| {
             let provider = remote::connect(client, volume, false).await?;
             Ok(OldState {
@@ -241,7 +213,7 @@ impl Writer {
                 owner: provider.owner_of(VolumeId::of(&volume.key)).await.ok(),
             })
         };
-        self.patience.retry(global, &format!("checking {}", volume.name), attempt).await
+        self.patience.retry(client, &format!("checking {}", volume.name), attempt).await
     }
 
     async fn check_empty(provider: &Volumes, volume: &Volume) -> anyhow::Result<()> {
@@ -256,7 +228,7 @@ impl Writer {
     /// Runs one step of a transfer into the volume, with retries.
     async fn copy<T>(
         &self,
-        global: &Global,
+        client: &Client,
         volume: &Volume,
         source: &Source,
         old_files: OldFiles,
@@ -286,22 +258,20 @@ impl Writer {
             }
             Ok(result?)
         };
-        self.patience.retry(global, &format!("writing {}", volume.name), attempt).await
+        self.patience.retry(client, &format!("writing {}", volume.name), attempt).await
     }
 
     async fn write(
         &self,
-        global: &Global,
+        client: &Client,
         volume: &Volume,
         source: &Source,
         old_files: OldFiles,
-    ) -> anyhow::Result<()> {
-        let name = &volume.name;
-        let copied = self.copy(global, volume, source, old_files, async |transfer| transfer.run().await).await;
+    ) -> anyhow::Result<Summary> {
+        let copied = self.copy(client, volume, source, old_files, async |transfer| transfer.run().await).await;
         let summary = copied.map_err(|error| explain(error, volume, source, old_files))?;
-        staging::note_skipped(&summary);
-        let text = format!("wrote {} ({}) to {name}", count(summary.files as usize, "file"), size(summary.bytes));
-        meter::report(global, &json!({ "volume": name, "files": summary.files, "bytes": summary.bytes }), &text)
+        staging::note_skipped(client, &summary);
+        Ok(summary)
     }
 }
 
@@ -331,26 +301,21 @@ fn explain(error: anyhow::Error, volume: &Volume, source: &Source, old_files: Ol
     }
 }
 
-fn note_new_owner((user, group): (u32, u32), (new_user, new_group): (u32, u32)) {
+fn note_new_owner(client: &Client, (user, group): (u32, u32), (new_user, new_group): (u32, u32)) {
     // A service that runs as root can use any files.
     if user != new_user && user != 0 {
-        terminal::eprint_line(&format!(
-            "warning: the volume belonged to {user}:{group}, but the owner of the imported files is {new_user}:{new_group}. \
+        client.warn(&format!(
+            "the volume belonged to {user}:{group}, but the owner of the imported files is {new_user}:{new_group}. \
              If the service can't use them, repeat the import with --replace --owner {user}:{group}"
         ));
     }
 }
 
-fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
-    let (user, group) = text.split_once(':').unwrap_or((text, text));
-    user.parse().ok().zip(group.parse().ok()).ok_or("use numeric ids, such as 1000:1000")
-}
-
-fn note_next_step(volume: &Volume) {
+fn note_next_step(client: &Client, volume: &Volume) {
     let command = match volume.state {
         VolumeState::Idle => "start",
         VolumeState::Kept => "intents restore",
         VolumeState::InUse | VolumeState::Unused | VolumeState::Missing | VolumeState::Other(_) => return,
     };
-    terminal::eprint_line(&format!("note: run `tombolo {command} {}` to start the workload", volume.names().0));
+    client.note(&format!("run `tombolo {command} {}` to start the workload", volume.names().0));
 }

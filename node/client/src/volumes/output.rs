@@ -2,23 +2,20 @@
 
 use std::{
     fs::{self, DirBuilder, File},
-    io::{self, BufWriter, IsTerminal as _, Write},
-    os::{
-        fd::AsFd as _,
-        unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
-    },
+    io::{BufWriter, Write},
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context as _, ensure};
 use flate2::{Compression, write::GzEncoder};
 
-use crate::cli::exit::WrongUsage;
+use crate::error::WrongUsage;
 
 /// Bytes that are written at once.
 const BUFFER: usize = 256 << 10;
 
-pub(super) enum Output {
+pub enum Output {
     /// Standard output, a pipe or a device.
     Stream(File),
     /// A regular file, and the folder next to it from which an interrupted export resumes.
@@ -26,14 +23,7 @@ pub(super) enum Output {
 }
 
 impl Output {
-    pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
-        if path == "-" || path == "/dev/stdout" {
-            ensure!(
-                !io::stdout().is_terminal(),
-                WrongUsage("cannot write an archive to a terminal: redirect the output, or give a file name".into())
-            );
-            return Ok(Self::Stream(io::stdout().as_fd().try_clone_to_owned()?.into()));
-        }
+    pub fn open(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let is_folder = path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/");
         ensure!(!is_folder, WrongUsage(format!("{shown} is a folder: give a file name, such as data.tar")));
@@ -61,7 +51,7 @@ impl Output {
     }
 
     /// Writes the archive. This blocks.
-    pub(super) fn write(self, content: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    pub fn write(self, content: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<()> {
         let fill = |to: &mut dyn Write| {
             let mut buffered = BufWriter::with_capacity(BUFFER, to);
             content(&mut buffered)?;

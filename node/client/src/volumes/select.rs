@@ -6,29 +6,22 @@ use anyhow::{bail, ensure};
 use daemon::api::schema::{Volume, VolumeState};
 use orchestrator::intent::full_name;
 
-use crate::{
-    cells::Cell as _,
-    cli::client::{Client, api_path::ApiPath},
-};
+use crate::{Client, routes, text::Cell as _};
 
 /// Shorter texts, such as `db`, are names rather than the start of an id.
 const MIN_ID: usize = 8;
 
-pub(super) async fn all(client: &Client) -> anyhow::Result<Vec<Volume>> {
-    client.read("/v1/volumes").await
-}
-
-pub(super) fn path(volume: &Volume) -> anyhow::Result<ApiPath> {
-    Ok(ApiPath::from("/v1/volumes").push_name("VOLUME", &volume.id)?)
+pub async fn all(client: &Client) -> anyhow::Result<Vec<Volume>> {
+    client.read(routes::volumes()).await
 }
 
 /// Splits `APP/VOLUME` or `APP`.
-pub(super) fn split(name: &str) -> (&str, Option<&str>) {
+pub fn split(name: &str) -> (&str, Option<&str>) {
     name.split_once('/').map_or((name, None), |(application, volume)| (application, Some(volume)))
 }
 
 /// Returns the volume `APP/VOLUME`, or the only volume of `APP`.
-pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
+pub fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
     let (application, wanted) = split(name);
     let has_id = |volume: &Volume| application.len() >= MIN_ID && volume.intent.to_string().starts_with(application);
     let has_name =
@@ -51,7 +44,7 @@ pub(super) fn one(all: &[Volume], name: &str) -> anyhow::Result<Volume> {
 }
 
 /// Fails if the volume's workload is running, and names all of its services that have volumes.
-pub(super) fn require_stopped(all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
+pub fn require_stopped(all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
     let together = all.iter().filter(|other| other.intent == volume.intent && other.workload == volume.workload);
     let services: BTreeSet<_> = together.flat_map(|volume| &volume.mounts).map(|mount| mount.service.cell()).collect();
     ensure!(

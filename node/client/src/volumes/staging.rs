@@ -12,8 +12,8 @@ use tempfile::TempDir;
 use volume_sync::{Error, Store, Summary};
 
 use crate::{
-    cells::{Cell as _, count},
-    cli::terminal,
+    Client,
+    text::{Cell as _, count},
 };
 
 /// The name of the only snapshot.
@@ -43,9 +43,9 @@ pub(super) fn explain(error: Error, folder: &Path) -> anyhow::Error {
     }
 }
 
-pub(super) fn note_skipped(Summary { skipped, .. }: &Summary) {
+pub(super) fn note_skipped(client: &Client, Summary { skipped, .. }: &Summary) {
     if skipped.count > 0 {
         let files = count(skipped.count as usize, "special file");
-        terminal::eprint_line(&format!("note: left out {files} (sockets, pipes or devices): {}", skipped.names.cell()));
+        client.note(&format!("left out {files} (sockets, pipes or devices): {}", skipped.names.cell()));
     }
 }

@@ -1,15 +1,18 @@
 //! `tombolo token`: tokens with limited rights for the API.
 
 use clap::Subcommand;
+use client::routes;
 use daemon::api::schema::{NewToken, Revoked, Scope, TokenBody};
 use kernel::Span;
 use rear_proto::user::UserName;
 
-use crate::cli::{
-    Global, TableArgs,
+use crate::{
     cells::Cell,
-    client::{Client, api_path::ApiPath, complete, response},
-    output::tables,
+    cli::{
+        Global, TableArgs,
+        arguments::complete,
+        output::{response, tables},
+    },
     terminal,
 };
 
@@ -45,8 +48,8 @@ pub(crate) async fn token(global: &Global, command: TokenCommand) -> anyhow::Res
     match command {
         TokenCommand::Create { name, user, scope, ttl } => {
             let body = TokenBody { name, user, scope, ttl: Some(ttl) };
-            let client = Client::find(global)?;
-            let created = client.post("/v1/tokens", &body).await?;
+            let client = global.client()?;
+            let created = client.post(routes::tokens(), &body).await?;
             if global.json() {
                 return Ok(terminal::print_line(&created.to_string())?);
             }
@@ -60,7 +63,7 @@ pub(crate) async fn token(global: &Global, command: TokenCommand) -> anyhow::Res
         }
         TokenCommand::List(table) => tables::show(global, &tables::TOKENS, &table).await,
         TokenCommand::Revoke { name } => {
-            let revoked = Client::find(global)?.delete(ApiPath::from("/v1/tokens").push_name("NAME", &name)?).await?;
+            let revoked = global.client()?.delete(routes::token(&name)).await?;
             response::print_response(global, &revoked, describe_revoked)
         }
     }

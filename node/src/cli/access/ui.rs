@@ -3,14 +3,14 @@
 use std::{env, fs};
 
 use clap::Args;
+use client::routes;
 use daemon::api::schema::{NewToken, Scope, SessionBody, SessionCode, TokenBody};
 use kernel::Span;
 use serde_json::json;
 use system::desktop::{has_screen, open};
 
-use crate::cli::{
-    Global,
-    client::{Client, response},
+use crate::{
+    cli::{Global, output::response},
     terminal,
 };
 
@@ -35,18 +35,18 @@ pub(crate) struct UiArgs {
 
 /// Opens the dashboard.
 pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     if args.screen {
         let name = args.name.clone().unwrap_or_else(|| format!("screen-{:06x}", rand::random::<u32>() >> 8));
         let body = TokenBody { name: name.clone(), user: None, scope: Scope::Read, ttl: Some(args.ttl) };
-        let NewToken { token, .. } = response::read(&client.post("/v1/tokens", &body).await?)?;
+        let NewToken { token, .. } = response::read(&client.post(routes::tokens(), &body).await?)?;
         let revoke = format!("to disable this link, run `tombolo token revoke {}`", shell_words::quote(&name));
         return show(global, &client.link(&format!("token={token}&scope=read")), &revoke);
     }
     let tunnel = tunnel(client.port());
     let is_here = tunnel.is_none() && !args.print && !global.json() && has_screen();
     let link = async |ttl| {
-        let session = client.post("/v1/sessions", &SessionBody { ttl }).await?;
+        let session = client.post(routes::sessions(), &SessionBody { ttl }).await?;
         let SessionCode { code, .. } = response::read(&session)?;
         anyhow::Ok(client.link(&format!("login={code}")))
     };

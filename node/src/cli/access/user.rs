@@ -1,14 +1,16 @@
 //! `tombolo user`: the people who share a node, and their limits.
 
 use clap::Subcommand;
+use client::routes;
 use daemon::api::schema::User;
 use rear_proto::user::UserName;
 
-use crate::cli::{
-    Global, TableArgs,
-    arguments::amounts::LimitArgs,
-    client::{Client, api_path::ApiPath, response},
-    output::tables,
+use crate::{
+    cli::{
+        Global, TableArgs,
+        arguments::amounts::LimitArgs,
+        output::{response, tables},
+    },
     terminal,
 };
 
@@ -32,9 +34,9 @@ pub(crate) async fn user(global: &Global, command: UserCommand) -> anyhow::Resul
     match command {
         UserCommand::List(table) => tables::show(global, &tables::USERS, &table).await,
         UserCommand::Limit { name, limit } => {
-            let client = Client::find(global)?;
-            let known: Vec<User> = client.read("/v1/users").await?;
-            let path = ApiPath::from("/v1/users").push_name("NAME", name.as_str())?.push("limit");
+            let client = global.client()?;
+            let known: Vec<User> = client.read(routes::users()).await?;
+            let path = routes::user_limit(name.as_str());
             let changed = client.post(path, &limit.body()).await?;
             if known.iter().all(|user| user.name != name) {
                 terminal::eprint_line(&format!(

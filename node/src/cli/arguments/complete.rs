@@ -4,9 +4,9 @@ use std::{env, ffi::OsStr, time::Duration};
 
 use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::{ArgValueCompleter, CompleteEnv, CompletionCandidate, env::Shells};
+use client::routes::{self, ApiPath};
 use serde_json::Value;
 
-use super::{Client, api_path::ApiPath};
 use crate::cli::{Cli, Global};
 
 /// The environment variable in which the scripts name their shell.
@@ -51,10 +51,9 @@ pub(crate) fn script(shell: clap_complete::Shell) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Completes with these fields of the objects in a list of the API.
-fn objects(path: &'static str, fields: &'static [&'static str]) -> ArgValueCompleter {
-    ArgValueCompleter::new(move |start: &OsStr| {
-        candidates(&fetch(|_| Ok(path.into())).unwrap_or_default(), fields, start)
-    })
+fn objects(route: impl Into<ApiPath>, fields: &'static [&'static str]) -> ArgValueCompleter {
+    let path = route.into();
+    ArgValueCompleter::new(move |start: &OsStr| candidates(&fetch(|_| path.clone()).unwrap_or_default(), fields, start))
 }
 
 fn candidates(list: &Value, fields: &[&str], start: &OsStr) -> Vec<CompletionCandidate> {
@@ -64,35 +63,35 @@ fn candidates(list: &Value, fields: &[&str], start: &OsStr) -> Vec<CompletionCan
 }
 
 pub(crate) fn contracts() -> ArgValueCompleter {
-    objects("/v1/contracts", &["id"])
+    objects(routes::contracts(), &["id"])
 }
 
 pub(crate) fn federations() -> ArgValueCompleter {
-    objects("/v1/federations", &["name", "id"])
+    objects(routes::federations(), &["name", "id"])
 }
 
 pub(crate) fn flavours() -> ArgValueCompleter {
-    objects("/v1/flavours", &["id"])
+    objects(routes::flavours(), &["id"])
 }
 
 pub(crate) fn intents() -> ArgValueCompleter {
-    objects("/v1/intents", &["name"])
+    objects(routes::intents(), &["name"])
 }
 
 pub(crate) fn members() -> ArgValueCompleter {
-    objects("/v1/domain/members", &["name", "node"])
+    objects(routes::members(), &["name", "node"])
 }
 
 pub(crate) fn offers() -> ArgValueCompleter {
-    objects("/v1/candidates", &["id"])
+    objects(routes::candidates(), &["id"])
 }
 
 pub(crate) fn partners() -> ArgValueCompleter {
-    objects("/v1/partners", &["name"])
+    objects(routes::partners(), &["name"])
 }
 
 pub(crate) fn reservations() -> ArgValueCompleter {
-    objects("/v1/reservations", &["id"])
+    objects(routes::reservations(), &["id"])
 }
 
 /// Completes the services of the intent that the command line names.
@@ -106,31 +105,31 @@ pub(crate) fn services() -> ArgValueCompleter {
             // `cp` has the name in one of its paths.
             let name =
                 word("id").or_else(|| ["from", "to"].into_iter().find_map(|id| Some(word(id)?.split_once(':')?.0)));
-            Ok(ApiPath::from("/v1/intents").push_name("ID", name.unwrap_or_default())?.push("services"))
+            routes::services(name.unwrap_or_default()).into()
         };
         candidates(&fetch(path).unwrap_or_default()["services"], &["name"], start)
     })
 }
 
 pub(crate) fn tokens() -> ArgValueCompleter {
-    objects("/v1/tokens", &["name"])
+    objects(routes::tokens(), &["name"])
 }
 
 pub(crate) fn volumes() -> ArgValueCompleter {
-    objects("/v1/volumes", &["name"])
+    objects(routes::volumes(), &["name"])
 }
 
 pub(crate) fn zones() -> ArgValueCompleter {
-    objects("/v1/zones", &["zone"])
+    objects(routes::zones(), &["zone"])
 }
 
 /// Reads from the daemon that the command line means.
-fn fetch(path: impl FnOnce(&ArgMatches) -> anyhow::Result<ApiPath>) -> anyhow::Result<Value> {
+fn fetch(path: impl FnOnce(&ArgMatches) -> ApiPath) -> anyhow::Result<Value> {
     // The scripts pass it on after `--`, without its end.
     let words = env::args_os().skip_while(|word| word != "--").skip(1);
     let matches = Cli::command().ignore_errors(true).try_get_matches_from(words)?;
-    let client = Client::find(&Global::from_arg_matches(&matches)?)?;
+    let client = Global::from_arg_matches(&matches)?.client()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let path = path(&matches)?;
+    let path = path(&matches);
     runtime.block_on(async { tokio::time::timeout(TIMEOUT, client.get(path)).await })?
 }

@@ -16,13 +16,13 @@ use daemon::{
 };
 use rear_proto::membership::Role;
 
-use crate::cli::{exit::WrongUsage, terminal};
+use crate::{exit::WrongUsage, terminal};
 
 /// The heading that sets these options apart from a command's own.
 const HEADING: &str = "Options of all commands";
 
 /// Options of every command.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct Global {
     /// The node's data directory [default: that of the platform, such as ~/.local/share/tombolo]
     #[arg(long, global = true, help_heading = HEADING, value_name = "DIR", env = "TOMBOLO_DATA_DIR")]

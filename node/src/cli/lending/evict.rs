@@ -1,13 +1,15 @@
 //! `tombolo evict`: keeps another node's workload off this machine.
 
 use clap::Args;
+use client::routes;
 use daemon::api::schema::{EvictBody, Eviction};
 
-use crate::cli::{
-    Global, TableArgs,
+use crate::{
     cells::Cell as _,
-    client::{Client, api_path::ApiPath, response::print_response},
-    output::tables,
+    cli::{
+        Global, TableArgs,
+        output::{response::print_response, tables},
+    },
 };
 
 #[derive(Debug, Args)]
@@ -30,11 +32,11 @@ pub(crate) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()
     let Some(workload) = args.name.filter(|_| !args.list) else {
         return tables::show(global, &tables::EVICTIONS, &TableArgs::default()).await;
     };
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let response = if args.undo {
-        client.delete(ApiPath::from("/v1/evictions").push_name("NAME", &workload)?).await?
+        client.delete(routes::eviction(&workload)).await?
     } else {
-        client.post("/v1/evictions", &EvictBody { workload, reason: args.reason }).await?
+        client.post(routes::evictions(), &EvictBody { workload, reason: args.reason }).await?
     };
     let line = |eviction: &Eviction| {
         if args.undo {

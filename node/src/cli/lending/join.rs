@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{bail, ensure};
 use clap::Args;
+use client::{Client, routes, wait};
 use daemon::{
     api::schema::{
         AcceptedKind, ApiError, BorrowBody, DiscoverBody, Discovered, Flavour, InvitationReply, Machine, Member,
@@ -27,25 +28,27 @@ use rear_proto::{
     partner::PartnerToken,
 };
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{
     lend::partner_name,
     setup::{NewNode, ReadyNode},
 };
-use crate::cli::{
-    Global,
+use crate::{
     cells::Cell as _,
-    client::{Client, response},
+    cli::{
+        Global,
+        output::{
+            facts::{capacity, fact, lending_terms, prices},
+            response,
+        },
+    },
     exit::WrongUsage,
-    output::facts::{capacity, fact, lending_terms, prices},
     terminal,
 };
 
 /// Longest wait for the lender's offers: they follow the partnership after three round trips.
 const OFFERS_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time between two queries for them, within the lender's limit for queries.
-const QUERY_INTERVAL: Duration = Duration::from_millis(300);
 
 #[derive(Debug, Args)]
 pub(crate) struct JoinArgs {
@@ -128,13 +131,13 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
 
 /// Accepts a token. If its domain can't be reached, the error has a line with which that domain connects to this one instead.
 async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Result<Value> {
-    let error = match client.post("/v1/loans/accept", body).await {
+    let error = match client.post(routes::accept_loan(), body).await {
         Ok(response) => return Ok(response),
         Err(error) => error,
     };
     let code = error.downcast_ref().and_then(ApiError::code);
     if matches!(code, Some(Code::Timeout | Code::Unavailable))
-        && let Ok(response) = client.post("/v1/loans/reply", body).await
+        && let Ok(response) = client.post(routes::reply_to_loan(), body).await
     {
         let InvitationReply { token, to } = response::read(&response)?;
         let to = to.cell();
@@ -170,7 +173,7 @@ async fn describe_loan(
         );
         return Ok(terminal::print_line(&fact("partner", &text))?);
     }
-    let has_own = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty() || node.status.members > 1;
+    let has_own = !client.read(routes::flavours()).await?.is_empty() || node.status.members > 1;
     let free = offers.iter().map(|offer| offer.available.0).max_by_key(|free| (free.gpu, free.cpu)).unwrap_or_default();
     let amounts = match offers.iter().find_map(|offer| lending_terms(offer).closed) {
         _ if !is_busy => capacity(&free, &offers),
@@ -193,7 +196,7 @@ async fn describe_loan(
 
 /// Names the other machines that delete data after a period.
 async fn print_retention(client: &Client) -> anyhow::Result<()> {
-    let machines: Vec<Machine> = client.read("/v1/machines").await?;
+    let machines: Vec<Machine> = client.read(routes::machines()).await?;
     let mut notices = BTreeSet::new();
     for machine in machines.iter().filter(|machine| !machine.is_this_machine) {
         let provider = machine.name.as_ref().filter(|_| machine.is_own_lab).unwrap_or(&machine.lab);
@@ -208,18 +211,17 @@ async fn print_retention(client: &Client) -> anyhow::Result<()> {
 async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<(Vec<Flavour>, Vec<Flavour>)> {
     let query = DiscoverBody { selector: format!("kind=K8Slice, domain={}", lender.key), limit: None, explain: true };
     let is_lenders = |offer: &Flavour| lender.supernodes.iter().any(|supernode| supernode.node == offer.owner);
-    loop {
-        let found: Discovered = response::read(&client.post("/v1/discover", &query).await?)?;
+    wait::until(async || {
+        let found: Discovered = response::read(&client.post(routes::discover(), &query).await?)?;
         let free: Vec<_> = found.candidates.into_iter().map(|candidate| candidate.seen.flavour).collect();
         let others =
             found.ruled_out.into_iter().filter(|offer| offer.filter.is_some()).map(|offer| offer.candidate.flavour);
         let busy: Vec<_> =
             others.filter(|flavour| is_lenders(flavour) && flavour.characteristics.runtimes.is_some()).collect();
-        if !free.is_empty() || !busy.is_empty() {
-            return Ok((free, busy));
-        }
-        sleep(QUERY_INTERVAL).await;
-    }
+        let has_offers = !free.is_empty() || !busy.is_empty();
+        Ok(has_offers.then_some((free, busy)))
+    })
+    .await
 }
 
 fn has_runtime(offer: &Flavour, word: &str) -> bool {
@@ -251,7 +253,7 @@ fn wants_to_offer(global: &Global, domain: &str, args: &JoinArgs) -> anyhow::Res
 
 /// Tells a member that another invitation changes nothing, since that one may be for a different user.
 async fn note_unused_invitation(node: &ReadyNode<'_>) -> anyhow::Result<()> {
-    let members: Vec<Member> = node.client()?.read("/v1/domain/members").await?;
+    let members: Vec<Member> = node.client()?.read(routes::members()).await?;
     let user = members.first().and_then(|own| own.user);
     let owner = user.map(|user| format!(", and its workloads still belong to {user}")).unwrap_or_default();
     terminal::eprint_line(&format!(
@@ -277,7 +279,7 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
          `tombolo lend`"
     );
     if !is_new && node.status.warnings.iter().any(|warning| warning.is(WarningKind::Certificate)) {
-        node.client()?.post("/v1/domain/rejoin", &RejoinBody { token: text }).await?;
+        node.client()?.post(routes::rejoin(), &RejoinBody { token: text }).await?;
         node.read_status().await?;
         terminal::eprint_line("note: this node has a new certificate, and keeps its workloads and data");
     } else if !is_new {
@@ -290,7 +292,7 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
         "member",
         &format!("of domain {name}, whose nodes share their capacity with each other"),
     ))?;
-    let own: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
+    let own: Vec<Flavour> = node.client()?.read(routes::flavours()).await?;
     for offer in own.iter().filter(|offer| offer.characteristics.runtimes.is_some()) {
         terminal::print_line(&fact("offers", &capacity(&offer.characteristics.base.0, &[offer])))?;
     }

@@ -11,6 +11,7 @@ mod terms;
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
+use client::routes;
 use daemon::api::schema::{EndLoanBody, Flavour, Lent, LoanBody, Pool, PoolBody, PoolInvitation, PoolInvitationBody};
 use federation::WarningKind;
 use kernel::Span;
@@ -18,13 +19,18 @@ use rear_proto::limits;
 use serde_json::Value;
 
 use super::setup::{self, NewNode, ReadyNode};
-use crate::cli::{
-    Global,
-    arguments::amounts::{self, LimitArgs},
+use crate::{
     cells::Cell as _,
-    client::{complete, response},
+    cli::{
+        Global,
+        arguments::{
+            amounts::{self, LimitArgs},
+            complete,
+        },
+        output::response,
+        process::background,
+    },
     exit::WrongUsage,
-    process::background,
     terminal,
 };
 
@@ -140,7 +146,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         }
         return if global.json() { terminal::print_json(&node.status.lending) } else { Ok(()) };
     }
-    let response = node.client()?.post("/v1/loans", &body).await?;
+    let response = node.client()?.post(routes::loans(), &body).await?;
     if global.json() {
         return terminal::print_json(&response);
     }
@@ -171,7 +177,7 @@ fn confirm_replacement(to: &str) -> anyhow::Result<()> {
 async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs, name: &str) -> anyhow::Result<()> {
     // A member that isn't a supernode knows of no pools, and is told where to run the command.
     let is_new = node.can_be_supernode() && pool::is_new(&node.client()?, name, args.yes).await?;
-    let offers: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
+    let offers: Vec<Flavour> = node.client()?.read(routes::flavours()).await?;
     // A cluster's offers come and go with its free capacity.
     let has_offer =
         node.status.cluster.is_some() || offers.iter().any(|offer| offer.characteristics.runtimes.is_some());
@@ -190,13 +196,16 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     prepare(node, args, lends && args.node.is_none()).await?;
     let client = node.client()?;
     if is_new {
-        client.post("/v1/pools", &PoolBody { name: name.to_owned() }).await?;
+        client.post(routes::pools(), &PoolBody { name: name.to_owned() }).await?;
     }
-    let lent = if lends { Some(client.post("/v1/loans", &body).await?) } else { None };
+    let lent = if lends { Some(client.post(routes::loans(), &body).await?) } else { None };
     let invited = match args.to.clone() {
         Some(to) => Some(
             client
-                .post(pool::invitations(name)?, &PoolInvitationBody { to, ttl: Some(args.ttl), replace: args.replace })
+                .post(
+                    routes::pool_invitations(name),
+                    &PoolInvitationBody { to, ttl: Some(args.ttl), replace: args.replace },
+                )
                 .await?,
         ),
         None => None,
@@ -237,7 +246,7 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
 pub(super) async fn to_joined_pool(global: &Global, node: &mut ReadyNode<'_>, pool: String) -> anyhow::Result<Value> {
     let args = LendArgs { pool: Some(pool), ..LendArgs::default() };
     prepare(node, &args, true).await?;
-    let response = node.client()?.post("/v1/loans", &args.body()?).await?;
+    let response = node.client()?.post(routes::loans(), &args.body()?).await?;
     if !global.json() {
         describe(global, node, &args, &response).await?;
     }
@@ -308,7 +317,7 @@ async fn describe(global: &Global, node: &ReadyNode<'_>, args: &LendArgs, respon
 }
 
 async fn print_availability(node: &ReadyNode<'_>) -> anyhow::Result<()> {
-    let offers: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
+    let offers: Vec<Flavour> = node.client()?.read(routes::flavours()).await?;
     for (label, text) in terms::availability(node.status.lending.as_ref(), &offers) {
         setup::print_fact(label, &text);
     }

@@ -4,18 +4,21 @@ use std::io::{self, IsTerminal as _};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
+use client::{Client, routes};
 use daemon::api::schema::{LabAction, LabState, NodeRole, Pool, ProposeBody, Status, VoteBody};
 use kernel::Span;
 use serde_json::Value;
 
 use super::lend::{self, CreatePoolArgs, LendArgs, partner_name, pool};
-use crate::cli::{
-    Global, TableArgs,
+use crate::{
     cells::{Cell as _, listed, short_node_id},
-    client::{Client, api_path::ApiPath, complete},
+    cli::{
+        Global, TableArgs,
+        arguments::complete,
+        output::{pools, tables},
+        partners::partner::{consequences, print_notes},
+    },
     exit::WrongUsage,
-    output::{pools, tables},
-    partners::partner::{consequences, print_notes},
     terminal::{self, HEADING},
 };
 
@@ -82,7 +85,7 @@ pub(crate) async fn pool(global: &Global, PoolArgs { pool: name, command }: Pool
         PoolCommand::Show => show(global, name.as_deref()).await,
         PoolCommand::Create(args) => {
             // Without a running node, `lend` creates or starts one.
-            if let Ok(client) = Client::find(global)
+            if let Ok(client) = global.client()
                 && let Ok(status) = status(&client).await
             {
                 check_is_in_charge(&client, &status).await?;
@@ -90,7 +93,7 @@ pub(crate) async fn pool(global: &Global, PoolArgs { pool: name, command }: Pool
             lend::lend(global, (*args).into()).await
         }
         PoolCommand::Invite { lab, ttl, replace } => {
-            let pool = to_change(&Client::find(global)?, name.as_deref()).await?;
+            let pool = to_change(&global.client()?, name.as_deref()).await?;
             lend::lend(global, LendArgs::invitation(pool.id.to_string(), lab, ttl, replace)).await
         }
         PoolCommand::Leave { yes } => leave(global, name.as_deref(), yes).await,
@@ -103,7 +106,7 @@ pub(crate) async fn pool(global: &Global, PoolArgs { pool: name, command }: Pool
 
 /// Runs `tombolo machines`.
 pub(crate) async fn machines(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
-    if tables::is_cut_off(&status(&Client::find(global)?).await?) {
+    if tables::is_cut_off(&status(&global.client()?).await?) {
         terminal::eprint_line(
             "note: your lab's supernode isn't connected, so you can't use the machines of other labs now",
         );
@@ -112,7 +115,7 @@ pub(crate) async fn machines(global: &Global, args: &TableArgs) -> anyhow::Resul
 }
 
 async fn show(global: &Global, name: Option<&str>) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let pools = matching(&client, name).await?;
     if global.json() {
         return terminal::print_json(&pools);
@@ -130,7 +133,7 @@ async fn show(global: &Global, name: Option<&str>) -> anyhow::Result<()> {
 
 /// Returns this lab's pools, or only the one with this name.
 async fn matching(client: &Client, name: Option<&str>) -> anyhow::Result<Vec<Pool>> {
-    let mut pools: Vec<Pool> = client.read("/v1/pools").await?;
+    let mut pools: Vec<Pool> = client.read(routes::pools()).await?;
     let Some(name) = name.filter(|_| !pools.is_empty()) else { return Ok(pools) };
     let names = names(&pools);
     pools.retain(|pool| pool::is_meant(pool, name));
@@ -143,7 +146,7 @@ fn names(pools: &[Pool]) -> String {
 }
 
 async fn status(client: &Client) -> anyhow::Result<Status> {
-    client.read::<Vec<Status>>("/v1/status").await?.pop().context("the daemon did not report its status")
+    client.read(routes::status()).await?.pop().context("the daemon did not report its status")
 }
 
 /// Explains why there is no pool to show.
@@ -186,13 +189,11 @@ fn confirm(question: &str) -> anyhow::Result<()> {
 }
 
 async fn propose(client: &Client, pool: &Pool, body: &ProposeBody) -> anyhow::Result<Value> {
-    client
-        .post(ApiPath::from("/v1/federations").push_name("--pool", &pool.id.to_string())?.push("proposals"), body)
-        .await
+    client.post(routes::proposals(pool.id), body).await
 }
 
 async fn leave(global: &Global, name: Option<&str>, is_confirmed: bool) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let pool = to_change(&client, name).await?;
     let name = pool.name.cell();
     ensure!(
@@ -226,7 +227,7 @@ async fn remove(
     removal: &ProposeBody,
     is_confirmed: bool,
 ) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let pool = to_change(&client, name).await?;
     let name = pool.name.cell();
     let Some(found) = pool.labs.iter().find(|known| known.name == lab) else {
@@ -251,8 +252,8 @@ async fn remove(
                 "your lab has already voted on removing {lab}: wait for {}",
                 listed(&open.waits_for)
             );
-            let path = ApiPath::from("/v1/proposals").push_name("PROPOSAL", &open.proposal.to_string())?;
-            client.post(path.push("vote"), &VoteBody { decision: true, remark: String::new() }).await?
+
+            client.post(routes::vote(open.proposal), &VoteBody { decision: true, remark: String::new() }).await?
         }
         None => propose(&client, &pool, removal).await?,
     };

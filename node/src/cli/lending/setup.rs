@@ -4,6 +4,7 @@ use std::{net::IpAddr, time::Duration};
 
 use anyhow::Context as _;
 use clap::Args;
+use client::{Client, routes, wait};
 use daemon::{
     api::schema::{ClusterStatus, EngineState, NodeRole, Status},
     clock::Stopwatch,
@@ -14,23 +15,25 @@ use daemon::{
 };
 use kernel::ip_of;
 
-use crate::cli::{
-    Global,
+use crate::{
     cells::Cell as _,
-    client::Client,
-    node::{self, domain},
-    output::facts::fact,
-    process::{
-        autostart,
-        background::{self, Started},
-        local_daemon::LocalDaemon,
-        settings::Settings,
+    cli::{
+        Global,
+        node::{self, domain},
+        output::facts::fact,
+        process::{
+            autostart,
+            background::{self, Started},
+            local_daemon::LocalDaemon,
+            settings::Settings,
+        },
+        system_node,
     },
-    system_node, terminal,
+    terminal,
 };
 
-/// Time between two questions about a trial, which only outlasts the start of a daemon on a slow machine.
-const TRIAL_INTERVAL: Duration = Duration::from_secs(1);
+/// After a restart, an earlier test of a cluster still counts, and the offers follow within this time.
+const QUIET_GRACE: Duration = Duration::from_secs(2);
 /// Longest wait for a cluster's offers. Its test takes at most two minutes, but a cluster that doesn't respond never gets there.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -101,7 +104,7 @@ impl<'a> ReadyNode<'a> {
     }
 
     pub(super) fn client(&self) -> anyhow::Result<Client> {
-        Client::find(self.global)
+        self.global.client()
     }
 
     pub(super) async fn read_status(&mut self) -> anyhow::Result<()> {
@@ -137,10 +140,8 @@ impl<'a> ReadyNode<'a> {
         let is_testing = |status: &Status| status.engine == Some(EngineState::Testing);
         if is_testing(&self.status) {
             print_fact("waits", "for the daemon to test the container engine");
-        }
-        while is_testing(&self.status) {
-            tokio::time::sleep(TRIAL_INTERVAL).await;
-            self.status = status(self.global).await?;
+            self.status =
+                wait::until(async || Ok(Some(status(self.global).await?).filter(|status| !is_testing(status)))).await?;
         }
         Ok(())
     }
@@ -149,15 +150,20 @@ impl<'a> ReadyNode<'a> {
     pub(super) async fn await_cluster(&mut self) -> anyhow::Result<()> {
         let watch = Stopwatch::start();
         let mut has_said = false;
-        while self.status.cluster.as_ref().is_some_and(ClusterStatus::is_testing) && watch.elapsed() < CLUSTER_TIMEOUT {
-            // After a restart, an earlier test still counts, and the offers follow within moments.
-            if watch.elapsed() > 2 * TRIAL_INTERVAL && !std::mem::replace(&mut has_said, true) {
+        let is_testing = |status: &Status| status.cluster.as_ref().is_some_and(ClusterStatus::is_testing);
+        wait::until_true(async || {
+            if is_testing(&self.status) {
+                self.read_status().await?;
+            }
+            if !is_testing(&self.status) || watch.elapsed() >= CLUSTER_TIMEOUT {
+                return Ok(true);
+            }
+            if watch.elapsed() > QUIET_GRACE && !std::mem::replace(&mut has_said, true) {
                 print_fact("waits", "for the daemon to test whether the cluster's network isolates pods");
             }
-            tokio::time::sleep(TRIAL_INTERVAL).await;
-            self.read_status().await?;
-        }
-        Ok(())
+            Ok(false)
+        })
+        .await
     }
 
     /// Stores changed settings, and restarts the daemon for them. Then tells how the daemon runs, if this command has started it.
@@ -203,7 +209,7 @@ impl<'a> ReadyNode<'a> {
 }
 
 async fn status(global: &Global) -> anyhow::Result<Status> {
-    Client::find(global)?.read::<Vec<Status>>("/v1/status").await?.pop().context("the daemon did not report its status")
+    global.client()?.read(routes::status()).await?.pop().context("the daemon did not report its status")
 }
 
 async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, offers: bool) -> anyhow::Result<()> {

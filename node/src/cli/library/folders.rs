@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use clap::Args;
+use client::{Client, routes};
 use daemon::api::schema::{DeleteFoldersBody, FoldersDeleted, KeptFolder};
 use orchestrator::intent::local_folder;
 
-use crate::cli::{
-    Global,
+use crate::{
     cells::count,
-    client::{Client, complete, response::print_response},
+    cli::{Global, arguments::complete, output::response::print_response},
 };
 
 #[derive(Debug, Args)]
@@ -26,7 +26,7 @@ pub(crate) struct ForgetArgs {
 }
 
 pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -> anyhow::Result<()> {
-    let known: Vec<KeptFolder> = client.read("/v1/library/folders").await?;
+    let known: Vec<KeptFolder> = client.read(routes::folders()).await?;
     let mut names = Vec::new();
     for written in args.folders {
         let is_name = known.iter().any(|folder| folder.name == written);
@@ -39,7 +39,7 @@ pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -
         }
     }
     let body = DeleteFoldersBody { names, borrower: args.borrower, all: args.all };
-    print_response(global, &client.post("/v1/library/folders/delete", &body).await?, describe)
+    print_response(global, &client.post(routes::delete_folders(), &body).await?, describe)
 }
 
 fn describe(FoldersDeleted { folders, in_use, deleted_copies, pending_copies }: FoldersDeleted) -> String {

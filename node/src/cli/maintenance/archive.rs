@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::Args;
+use client::{Client, routes};
 use daemon::{
     api::schema::ArchiveBody,
     archive::{ARCHIVES, ArchiveFile, StoppedNode, move_contracts},
@@ -15,7 +16,8 @@ use serde_json::json;
 
 use crate::{
     cells::count,
-    cli::{Global, client::Client, paths, system_node, terminal},
+    cli::{Global, paths, system_node},
+    terminal,
 };
 
 #[derive(Debug, Args)]
@@ -65,7 +67,7 @@ pub(crate) async fn archive(global: &Global, ArchiveArgs { before, to }: Archive
             }
             files
         }
-        None => through_daemon(Client::find(global)?, data, before, folder).await?,
+        None => through_daemon(global.client()?, data, before, folder).await?,
     };
     let contracts: usize = files.iter().map(|file| file.contracts).sum();
     if global.json() {
@@ -91,7 +93,7 @@ async fn through_daemon(
 ) -> anyhow::Result<Vec<ArchiveFile>> {
     let runtime = tokio::runtime::Handle::current();
     let remove = move |manifest: &[u8]| {
-        runtime.block_on(client.post("/v1/archives", &ArchiveBody { manifest: hex::encode(manifest) })).map(drop)
+        runtime.block_on(client.post(routes::archives(), &ArchiveBody { manifest: hex::encode(manifest) })).map(drop)
     };
     tokio::task::spawn_blocking(move || move_contracts(&data, before, &folder, remove)).await?
 }

@@ -2,6 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
+use client::{packing, routes};
 use daemon::{
     api::schema::{DeleteFoldersBody, KeptFolder},
     clock,
@@ -12,11 +13,9 @@ use serde::Serialize;
 
 use crate::{
     cells::{Cell as _, ago, size},
-    cli::{Global, client::Client, packing},
+    cli::Global,
     terminal::{self, Narrowing},
 };
-
-const FOLDERS: &str = "/v1/library/folders";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -54,8 +53,8 @@ async fn node_folders(global: &Global, frees: bool) -> anyhow::Result<Vec<Entry>
     if global.api().is_some() || global.fallback_api().is_some() {
         return Ok(Vec::new());
     }
-    let client = Client::find(global)?;
-    let folders: Vec<KeptFolder> = client.read(FOLDERS).await?;
+    let client = global.client()?;
+    let folders: Vec<KeptFolder> = client.read(routes::folders()).await?;
     let mut entries = Vec::new();
     for KeptFolder { name, bytes, used_at, .. } in folders.iter().filter(|folder| folder.bytes > 0) {
         // Folders are deleted by their name, which several borrowers may use.
@@ -64,7 +63,7 @@ async fn node_folders(global: &Global, frees: bool) -> anyhow::Result<Vec<Entry>
     }
     let names: Vec<_> = entries.iter().filter(|entry| !entry.in_use).map(|entry| entry.name.clone()).collect();
     if frees && !names.is_empty() {
-        client.post("/v1/library/folders/delete", &DeleteFoldersBody { names, ..DeleteFoldersBody::default() }).await?;
+        client.post(routes::delete_folders(), &DeleteFoldersBody { names, ..DeleteFoldersBody::default() }).await?;
     }
     Ok(entries)
 }

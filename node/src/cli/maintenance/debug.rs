@@ -6,47 +6,24 @@ use std::{
     path::{Path, PathBuf},
 };
 
-mod anonymous;
-
 use anyhow::Context as _;
 use clap::Args;
+use client::routes::{self, ApiPath};
 use daemon::{api::schema::Intent, clock};
 use flate2::{Compression, write::GzEncoder};
 use futures::future::join_all;
 
 use super::doctor;
-use crate::cli::{
-    Global,
-    client::{CHECK_TIMEOUT, Client, api_path::ApiPath},
+use crate::{
+    cli::{Global, locator::CHECK_TIMEOUT, paths},
     exit::WrongUsage,
-    paths,
     terminal::{self, DIM},
-    workloads::intents,
 };
+
+mod anonymous;
 
 /// Maximum number of intents whose steps the archive has.
 const INTENTS: usize = 20;
-/// The tables in the archive. None of them has secrets.
-const TABLES: [&str; 18] = [
-    "status",
-    "peers",
-    "domain/members",
-    "domain/names",
-    "flavours",
-    "candidates",
-    "reservations",
-    "contracts",
-    "allocations",
-    "routers",
-    "ratings",
-    "intents",
-    "partners",
-    "partners/known",
-    "zones",
-    "subscriptions",
-    "federations",
-    "library",
-];
 
 #[derive(Debug, Args)]
 pub(crate) struct DebugArgs {
@@ -116,26 +93,24 @@ fn about() -> Entry {
 /// Reads the tables, the metrics, the log and the steps of intents from the daemon. Also returns the missing files, with
 /// the reasons.
 async fn ask(global: &Global) -> (Vec<Entry>, Vec<String>) {
-    let client = &match Client::find_any_version(global) {
+    let client = &match global.client_of_any_version() {
         Ok(client) => client,
         Err(error) => return (Vec::new(), vec![format!("all tables and the log: {error:#}")]),
     };
-    let tables = join_all(TABLES.map(|table| async move {
-        let path = table.split('/').fold(ApiPath::from("/v1"), ApiPath::push);
-        (format!("{}.json", table.replace('/', "-")), within(client.get(path)).await)
-    }));
+    let tables =
+        join_all(tables().map(|(name, path)| async move { (format!("{name}.json"), within(client.get(path)).await) }));
     let texts = join_all(
-        [("metrics.txt", "/metrics"), ("log.txt", "/v1/log")]
+        [("metrics.txt", routes::metrics()), ("log.txt", routes::log())]
             .map(|(name, path)| async move { (name.to_owned(), within(client.text(path)).await) }),
     );
     let (tables, texts) = futures::join!(tables, texts);
     let ids: Vec<Intent> = tables
         .iter()
         .find(|(name, _)| name == "intents.json")
-        .and_then(|(_, intents)| crate::cli::client::response::read(intents.as_ref().ok()?).ok())
+        .and_then(|(_, intents)| client::read(intents.as_ref().ok()?).ok())
         .unwrap_or_default();
     let steps = join_all(ids.iter().take(INTENTS).map(|intent| async move {
-        let read = async { client.get(intents::path(&intent.id.to_string())?).await };
+        let read = async { client.get(routes::intent(intent.id)).await };
         (format!("intents/{}.json", intent.id), within(read).await)
     }));
     let pretty = |value| serde_json::to_vec_pretty(&value).unwrap_or_default();
@@ -168,4 +143,28 @@ fn pack(to: impl Write, entries: &[Entry], seconds: u64) -> anyhow::Result<()> {
     }
     archive.into_inner()?.finish()?.flush()?;
     Ok(())
+}
+
+/// Returns the tables in the archive, by the names of their files. None of them has secrets.
+fn tables() -> [(&'static str, ApiPath); 18] {
+    [
+        ("status", routes::status().into()),
+        ("peers", routes::peers().into()),
+        ("domain-members", routes::members().into()),
+        ("domain-names", routes::names().into()),
+        ("flavours", routes::flavours().into()),
+        ("candidates", routes::candidates().into()),
+        ("reservations", routes::reservations().into()),
+        ("contracts", routes::contracts().into()),
+        ("allocations", routes::allocations().into()),
+        ("routers", routes::routers().into()),
+        ("ratings", routes::ratings().into()),
+        ("intents", routes::intents().into()),
+        ("partners", routes::partners().into()),
+        ("partners-known", routes::known_domains().into()),
+        ("zones", routes::zones().into()),
+        ("subscriptions", routes::subscriptions().into()),
+        ("federations", routes::federations().into()),
+        ("library", routes::library().into()),
+    ]
 }

@@ -7,15 +7,13 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::{Args, ValueEnum};
+use client::routes;
 use daemon::api::schema::UsageSum;
 
 use self::figures::rounded;
 use crate::{
     cells::Cell as _,
-    cli::{
-        Global,
-        client::{Client, api_path::ApiPath, response},
-    },
+    cli::{Global, output::response},
     terminal::{
         self,
         Narrowing::{self, Cut, HideUsual},
@@ -95,17 +93,14 @@ pub(crate) async fn usage(global: &Global, args: UsageArgs) -> anyhow::Result<()
     by.dedup();
     let groups = by.iter().map(|group| group.name()).collect::<Vec<_>>().join(",");
     let filters = [("from", from.or(month.clone())), ("to", to.or(month)), ("partner", partner), ("user", user)];
-    let mut path =
-        if receipts { ApiPath::from("/v1/receipts") } else { ApiPath::from("/v1/usage").with_query("by", &groups)? };
+    let mut path = if receipts { routes::receipts() } else { routes::usage().with_query("by", &groups) };
     for (field, value) in &filters {
-        if let Some(value) = value {
-            path = path.with_query(field, value)?;
-        }
+        path = path.with_optional(field, value.as_ref());
     }
     if receipts {
         return receipts::show(global, path, filters[2].1.as_deref()).await;
     }
-    let response = Client::find(global)?.get(path).await?;
+    let response = global.client()?.get(path).await?;
     if global.json() {
         return terminal::print_json(&response);
     }

@@ -1,20 +1,21 @@
 //! `tombolo domain …`: join tokens and members.
 
 use clap::Subcommand;
+use client::routes;
 use daemon::api::schema::{InviteBody, Invited, Removed, RevokeBody};
 use kernel::Span;
 use rear_proto::{membership::Role, user::UserName};
 
-use crate::cli::{
-    Global, RoleArg, TableArgs,
+use crate::{
     cells::Cell,
-    client::{
-        Client,
-        api_path::ApiPath,
-        complete,
-        response::{self, Invitation},
+    cli::{
+        Global, RoleArg, TableArgs,
+        arguments::complete,
+        output::{
+            response::{self, Invitation},
+            tables,
+        },
     },
-    output::tables,
     terminal,
 };
 
@@ -67,7 +68,7 @@ pub(crate) async fn domain(global: &Global, command: DomainCommand) -> anyhow::R
     match command {
         DomainCommand::Invite { role, user, ttl, temporary } => invite(global, role.into(), user, ttl, temporary).await,
         DomainCommand::Revoke { user } => {
-            let response = Client::find(global)?.post("/v1/domain/revoke", &RevokeBody { user }).await?;
+            let response = global.client()?.post(routes::revoke(), &RevokeBody { user }).await?;
             response::print_confirmation(global, &response, "withdrew the invitations, and removed the temporary nodes")
         }
         DomainCommand::Members(table) => tables::show(global, &tables::MEMBERS, &table).await,
@@ -85,7 +86,7 @@ async fn invite(
 ) -> anyhow::Result<()> {
     let ttl = ttl.unwrap_or(if temporary { TEMPORARY_TTL } else { USUAL_TTL });
     let body = InviteBody { role: Some(role), ttl: Some(ttl), user, temporary };
-    let response = Client::find(global)?.post("/v1/domain/invite", &body).await?;
+    let response = global.client()?.post(routes::invite_node(), &body).await?;
     let Invited { token, command, warning, .. } = response::read(&response)?;
     if temporary {
         let command = Some(format!("(umask 077; echo {token} >~/tombolo-invitation)"));
@@ -100,8 +101,8 @@ async fn invite(
 
 /// Removes a member.
 async fn remove(global: &Global, node: &str) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let response = client.delete(ApiPath::from("/v1/domain/members").push_name("NODE", node)?).await?;
+    let client = global.client()?;
+    let response = client.delete(routes::member(node)).await?;
     if global.json() {
         return Ok(terminal::print_line(&response.to_string())?);
     }

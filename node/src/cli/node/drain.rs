@@ -1,20 +1,15 @@
 //! `tombolo node drain`: moves or ends everything that runs on this node.
 
-use std::time::Duration;
-
 use anyhow::bail;
 use clap::Args;
+use client::{routes, wait};
 use daemon::api::schema::{Deal, DrainBody};
 use kernel::Span;
 
-use crate::cli::{
-    Global,
-    client::{Client, response},
+use crate::{
+    cli::{Global, output::response},
     terminal,
 };
-
-/// Pause between two calls that ask whether workloads are left.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub(crate) struct DrainArgs {
@@ -31,17 +26,13 @@ pub(crate) struct DrainArgs {
 
 /// Drains this node, and waits until nothing of others or of its own intents runs on it.
 pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout }: DrainArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let body = DrainBody { on: !end, delete_data };
-    let ended = async {
-        loop {
-            let response = client.post("/v1/drain", &body).await?;
-            match response::read(&response)? {
-                Deal::Draining { draining: true, left } if left > 0 => tokio::time::sleep(POLL_INTERVAL).await,
-                _ => return anyhow::Ok(response),
-            }
-        }
-    };
+    let ended = wait::until(async || {
+        let response = client.post(routes::drain(), &body).await?;
+        let is_draining = matches!(response::read(&response)?, Deal::Draining { draining: true, left: 1.. });
+        Ok((!is_draining).then_some(response))
+    });
     let Ok(response) = tokio::time::timeout(timeout.to_std(), ended).await else {
         bail!(
             "workloads are still running on this node after {timeout}: run `tombolo ps` to list them. The drain \

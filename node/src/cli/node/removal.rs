@@ -11,6 +11,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use client::error::VersionMismatch;
 use containers::Footprint;
 use daemon::{
     config::{Config, ContainerEngine},
@@ -22,13 +23,16 @@ use kernel::NodeId;
 use ledger::DirLock;
 use serde_json::json;
 
-use crate::cli::{
-    Global,
+use crate::{
     cells::{Cell as _, count, listed},
-    client::{CHECK_TIMEOUT, Client, VersionMismatch},
+    cli::{
+        Global,
+        locator::CHECK_TIMEOUT,
+        process::{autostart, background, local_daemon::LocalDaemon, presence},
+        system_node,
+    },
     exit::WrongUsage,
-    process::{autostart, background, local_daemon::LocalDaemon, presence},
-    system_node, terminal,
+    terminal,
 };
 
 #[derive(Debug, Args)]
@@ -63,7 +67,7 @@ pub(crate) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
     let is_running = daemon.is_some();
     // A daemon that hangs can be removed, but one that only needs a restart should first end its business with other nodes.
     if is_running
-        && let Ok(client) = Client::find(global)
+        && let Ok(client) = global.client()
         && let Ok(Err(error)) = tokio::time::timeout(CHECK_TIMEOUT, client.check_version()).await
         && error.is::<VersionMismatch>()
     {
@@ -102,7 +106,7 @@ pub(crate) async fn remove(global: &Global, args: RemoveArgs) -> anyhow::Result<
 
     if is_running {
         terminal::eprint_line("stopping the node's workloads");
-        match async { departure::depart(&Client::find(global)?, !args.skip_containers).await }.await {
+        match async { departure::depart(&global.client()?, !args.skip_containers).await }.await {
             Err(error) if needs_daemon => {
                 return Err(error.context(
                     "cannot clean up the cluster (repeat this command, or add --skip-containers; to keep the node \

@@ -4,7 +4,7 @@ use daemon::api::schema::{Flavour, Gpu, GpuReadings};
 use kernel::Quantity;
 use rear_proto::gpu::{self, Description};
 
-use crate::cli::cells::{Cell as _, short_id};
+use crate::cells::{Cell as _, short_id};
 
 /// Describes a GPU and its use: `NVIDIA L4, 87 % busy, 2 GiB of 24 GiB, 64 °C`.
 pub(crate) fn readings(gpu: &GpuReadings) -> String {

@@ -6,7 +6,7 @@ use daemon::api::schema::{Guest, LendingStatus};
 use kernel::Resources;
 
 use super::facts::capacity;
-use crate::cli::cells::{Cell as _, count, local, time_of_day};
+use crate::cells::{Cell as _, count, local, time_of_day};
 
 /// Returns the lines for `status`.
 pub(crate) fn summary(lending: &LendingStatus) -> impl Iterator<Item = String> {

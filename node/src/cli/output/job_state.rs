@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use client::names;
 use daemon::api::schema::{Intent, Phase, ReplicaStatus, Tasks};
 use kernel::Span;
 
-use crate::cli::{
-    cells::{Cell, full_name, problem, short_node_id, silence, size, waiting},
-    names,
-};
+use crate::cells::{Cell, full_name, problem, short_node_id, silence, size, waiting};
 
 /// The most failed tasks that the summary names.
 const NAMED_FAILURES: usize = 5;

@@ -6,7 +6,7 @@ use daemon::{
 };
 use kernel::Span;
 
-use crate::cli::cells::{Cell as _, ago, listed};
+use crate::cells::{Cell as _, ago, listed};
 
 /// How long a lab's departure is news. The pool relays for a former member for just as long.
 const RECENT: Span = Span::secs(7 * 86_400);

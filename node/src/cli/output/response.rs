@@ -2,20 +2,13 @@
 
 use std::io::{self, IsTerminal as _};
 
-use anyhow::Context as _;
 use daemon::api::schema::Done;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::cli::{Global, terminal};
+use crate::{cli::Global, terminal};
 
-/// Reads a response into its type of the API's schema.
-///
-/// # Errors
-/// If a field is missing that every daemon sends.
-pub(crate) fn read<T: DeserializeOwned>(response: &Value) -> anyhow::Result<T> {
-    T::deserialize(response).context("unexpected response from the daemon")
-}
+pub(crate) use client::read;
 
 /// Prints the response as JSON if `--json` is set, otherwise the text that `words` makes of it.
 pub(crate) fn print_response<T: DeserializeOwned>(

@@ -15,10 +15,20 @@ mod volumes;
 
 use std::{pin::pin, time::Duration};
 
+use anyhow::Context as _;
+use client::{PatientClient, error::NoDaemon, routes::ApiPath};
 use daemon::{Listing, api::schema::Row};
 use kernel::Time;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use self::empty::{EmptyTable, EntriesAt};
+use super::response;
+use crate::{
+    cells::Cell as _,
+    cli::{Global, TableArgs},
+    terminal::{self, Narrowing},
+};
 
 pub(crate) use self::{
     empty::is_cut_off,
@@ -37,14 +47,6 @@ pub(crate) use self::{
     users::USERS,
     volumes::{HOSTED_VOLUMES, VOLUMES},
 };
-use crate::cli::{
-    Global, TableArgs,
-    cells::Cell as _,
-    client::{Client, api_path::ApiPath, patient::PatientClient, response},
-    terminal::{self, Narrowing},
-};
-use crate::exit::NoDaemon;
-use empty::{EmptyTable, EntriesAt};
 
 /// Refresh interval of a watched table.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -55,7 +57,8 @@ type Column<T> = (&'static str, fn(&T) -> String);
 
 /// A table whose rows have type `T`.
 pub(crate) struct Table<T: 'static> {
-    path: &'static str,
+    /// `None` if its rows are part of another response.
+    route: Option<fn() -> ApiPath>,
     /// The text to print when the table has no rows.
     empty: EmptyTable,
     columns: &'static [Column<T>],
@@ -74,7 +77,7 @@ pub(crate) struct Table<T: 'static> {
 impl<T: 'static> Table<T> {
     /// Defaults for the fields that most tables share.
     const PLAIN: Self = Self {
-        path: "",
+        route: None,
         empty: NOTHING,
         columns: &[],
         optional: &[],
@@ -153,26 +156,21 @@ pub(crate) async fn show_some<T: DeserializeOwned + 'static>(
     keeps: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<()> {
     let print_rows = |rows: &Value| print(table, &response::read::<Vec<T>>(rows)?);
-    show_rows(global, table.path, &table.empty, args, &keeps, &print_rows).await
+    let route = table.route.context("this table has no list of its own")?;
+    show_rows(global, route(), &table.empty, args, &keeps, &print_rows).await
 }
 
 /// The part of `show_some` that doesn't depend on the type of the rows, and so is compiled only once.
 async fn show_rows(
     global: &Global,
-    path: &'static str,
+    path: ApiPath,
     empty: &EmptyTable,
     TableArgs { watch, state, limit }: &TableArgs,
     keeps: &dyn Fn(&Value) -> bool,
     print_rows: &dyn Fn(&Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let mut path = ApiPath::from(path);
-    if let Some(state) = state {
-        path = path.with_query("state", state)?;
-    }
-    if let Some(limit) = limit {
-        path = path.with_query("limit", &limit.to_string())?;
-    }
+    let client = global.client()?;
+    let path = path.with_optional("state", state.as_ref()).with_optional("limit", *limit);
     let print = async |rows: &Value| match rows.as_array().map(Vec::as_slice) {
         Some([]) if state.is_some() => Ok(terminal::print_line(NO_MATCH)?),
         Some([]) => Ok(terminal::print_line(&empty.message(global, &client).await?)?),
@@ -184,11 +182,11 @@ async fn show_rows(
 /// Reads from the API and prints the response, once or repeatedly until interrupted. `print` prints it for people.
 pub(crate) async fn follow(
     global: &Global,
-    path: ApiPath,
+    path: impl Into<ApiPath>,
     watch: bool,
     print: impl AsyncFn(&Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    follow_rows(global, path, watch, &|_| true, print).await
+    follow_rows(global, path.into(), watch, &|_| true, print).await
 }
 
 async fn follow_rows(
@@ -199,7 +197,7 @@ async fn follow_rows(
     print: impl AsyncFn(&Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut closed = pin!(terminal::closed());
-    let mut client = PatientClient::find(global)?;
+    let mut client = PatientClient::new(global.client()?);
     loop {
         let mut value = client.get(path.clone()).await?;
         value.as_array_mut().into_iter().for_each(|rows| rows.retain(keeps));

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::{Args, Subcommand};
+use client::{Client, read, routes};
 use daemon::{
     api::schema::{
-        ApiError, CreateFederationBody, Federation, FederationDeleted, FederationPhase, ProposeBody, Proposed,
-        StatuteBody, VoteBody,
+        CreateFederationBody, Federation, FederationDeleted, FederationPhase, ProposeBody, Proposed, StatuteBody,
+        VoteBody,
     },
     text,
 };
@@ -17,17 +18,17 @@ use kernel::Span;
 use rear_proto::{Signed, governance::Decision, wire::codec};
 use serde_json::{Value, json};
 
-use crate::cli::{
-    Global, TableArgs,
+use crate::{
     cells::{Cell, count, short_id},
-    client::{
-        Client,
-        api_path::ApiPath,
-        complete,
-        response::{print_response, read},
+    cli::{
+        Global, TableArgs,
+        arguments::complete,
+        output::{
+            response::print_response,
+            tables::{self, Table},
+        },
     },
     exit::WrongUsage,
-    output::tables::{self, Table},
     terminal::{self, DIM, GOOD},
 };
 
@@ -189,16 +190,16 @@ pub(crate) async fn federation(global: &Global, command: FederationCommand) -> a
         FederationCommand::Propose(command) => propose(global, command).await,
         FederationCommand::Vote { proposal, decision, remark } => {
             let body = VoteBody { decision: decision == "yes", remark };
-            let path = ApiPath::from("/v1/proposals").push_name("PROPOSAL", &proposal);
-            let response = Client::find(global)?.post(path?.push("vote"), &body).await?;
+            let response = global.client()?.post(routes::vote(&proposal), &body).await?;
             print_response(global, &response, |Proposed { proposal }| format!("voted {decision} on {proposal}"))
         }
         FederationCommand::Show { name: None, table } => tables::show(global, &tables::FEDERATIONS, &table).await,
         FederationCommand::Show { name: Some(name), table } => {
-            tables::follow(global, path(&name)?, table.watch, async |federation| show(&read(federation)?)).await
+            tables::follow(global, routes::federation(&name), table.watch, async |federation| show(&read(federation)?))
+                .await
         }
         FederationCommand::Delete { name } => {
-            let response = Client::find(global)?.delete(path(&name)?).await?;
+            let response = global.client()?.delete(routes::federation(&name)).await?;
             print_response(global, &response, |FederationDeleted { .. }| {
                 terminal::escape_controls(&format!("deleted federation {name}"))
             })
@@ -207,27 +208,22 @@ pub(crate) async fn federation(global: &Global, command: FederationCommand) -> a
     }
 }
 
-/// Returns the API path of a federation, by its name or the start of its id.
-fn path(name: &str) -> Result<ApiPath, ApiError> {
-    ApiPath::from("/v1/federations").push_name("NAME", name)
-}
-
 async fn propose(global: &Global, command: ProposeCommand) -> anyhow::Result<()> {
     let (federation, body) = match command {
         ProposeCommand::Create { name, members, description, statute, lasts: VotingPeriodArgs { lasts } } => {
             let StatuteArgs { policy, closed, least_term } = statute;
             let lasts = Some(lasts);
             let body = CreateFederationBody { name, description, members, policy, closed, least_term, lasts };
-            let response = Client::find(global)?.post("/v1/federations", &body).await?;
+            let response = global.client()?.post(routes::federations(), &body).await?;
             return proposed(global, &response);
         }
         ProposeCommand::Add { federation, member, lasts: VotingPeriodArgs { lasts } } => {
             (federation, ProposeBody::AddMember { member, lasts: Some(lasts) })
         }
         ProposeCommand::Remove { federation, member, at_once, absent, lasts: VotingPeriodArgs { lasts } } => {
-            let client = Client::find(global)?;
+            let client = global.client()?;
             let body = ProposeBody::RemoveMember { member, at_once, absent, lasts: Some(lasts) };
-            let response = client.post(path(&federation)?.push("proposals"), &body).await?;
+            let response = client.post(routes::proposals(&federation), &body).await?;
             proposed(global, &response)?;
             return note_open_removal(&client, &response, absent).await;
         }
@@ -258,14 +254,14 @@ async fn propose(global: &Global, command: ProposeCommand) -> anyhow::Result<()>
             (federation, body)
         }
     };
-    let response = Client::find(global)?.post(path(&federation)?.push("proposals"), &body).await?;
+    let response = global.client()?.post(routes::proposals(&federation), &body).await?;
     proposed(global, &response)
 }
 
 /// Says how the removal of a pool's member goes on, unless it has already passed.
 async fn note_open_removal(client: &Client, response: &Value, is_absent: bool) -> anyhow::Result<()> {
     let Proposed { proposal: id } = read(response)?;
-    let federations: Vec<Federation> = client.read("/v1/federations").await?;
+    let federations: Vec<Federation> = client.read(routes::federations()).await?;
     let is_open = |pool: &Federation| pool.is_pool && pool.proposals.iter().any(|proposal| proposal.id == id);
     if federations.iter().any(is_open) {
         terminal::eprint_line(if is_absent {
@@ -281,7 +277,7 @@ async fn note_open_removal(client: &Client, response: &Value, is_absent: bool) -
 
 /// Returns the id of the only activated federation; with a name, of the only one that has such a network.
 async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Result<String> {
-    let mut fitting: Vec<Federation> = Client::find(global)?.read("/v1/federations").await?;
+    let mut fitting: Vec<Federation> = global.client()?.read(routes::federations()).await?;
     let has_network = |federation: &Federation| {
         network.is_none_or(|name| federation.networks.iter().any(|network| network.name == name))
     };

@@ -1,24 +1,28 @@
 //! `tombolo partner …`: partner domains, and tokens that invite them.
 
 use clap::{Args, Subcommand};
+use client::{
+    Client,
+    routes::{self, Route},
+};
 use daemon::api::schema::{
-    AcceptBody, ApiError, ApproveBody, CertificateBody, Consequences, Done, LabAction, Obstacle, OwnFederator, Partner,
+    AcceptBody, ApproveBody, CertificateBody, Consequences, Done, LabAction, Obstacle, OwnFederator, Partner,
     PartnerInviteBody, PartnerInvited, PartnerRemoved, PlanBody, Pong, RequestBody, SecretBody,
 };
 use kernel::Span;
 use rear_proto::partner::PartnerToken;
 
-use crate::cli::{
-    Global, TableArgs,
+use crate::{
     cells::Cell,
-    client::{
-        Client,
-        api_path::ApiPath,
-        complete,
-        response::{self, Invitation, print_confirmation},
+    cli::{
+        Global, TableArgs,
+        arguments::complete,
+        output::{
+            response::{self, Invitation, print_confirmation},
+            tables,
+        },
     },
     exit::WrongUsage,
-    output::tables,
     terminal::{self, GOOD},
 };
 
@@ -177,7 +181,7 @@ pub(crate) async fn partner(global: &Global, command: PartnerCommand) -> anyhow:
         PartnerCommand::Accept { token, name } => accept(global, &token, name).await,
         PartnerCommand::List(table) => tables::show(global, &tables::PARTNERS, &table).await,
         PartnerCommand::Suspend { name } => suspend(global, &name).await,
-        PartnerCommand::Resume { name } => switch(global, &name, "resume", "resumed").await,
+        PartnerCommand::Resume { name } => switch(global, routes::resume_partner(&name), "resumed").await,
         PartnerCommand::Request(args) => request(global, args).await,
         PartnerCommand::Requests(table) => tables::show(global, &tables::REQUESTS, &table).await,
         PartnerCommand::Approve { domain, name } => approve(global, &domain, name).await,
@@ -188,25 +192,22 @@ pub(crate) async fn partner(global: &Global, command: PartnerCommand) -> anyhow:
         PartnerCommand::Plan(args) => plan(global, args, false).await,
         PartnerCommand::Certificate { name, fingerprint } => certificate(global, &name, fingerprint).await,
         PartnerCommand::Secret { name, secret } => replace_secret(global, &name, secret).await,
-        PartnerCommand::Register { name } => change_registration(global, &name, "register", "registered with").await,
+        PartnerCommand::Register { name } => {
+            change_registration(global, &name, routes::register_partner(&name), "registered with").await
+        }
         PartnerCommand::Deregister { name } => {
-            change_registration(global, &name, "deregister", "deregistered from").await
+            change_registration(global, &name, routes::deregister_partner(&name), "deregistered from").await
         }
         PartnerCommand::LeavePlan { name } => leave_plan(global, &name).await,
         PartnerCommand::Remove { name, force_local } => remove(global, &name, force_local).await,
     }
 }
 
-/// Returns the API path of a partner, by its name here.
-fn path(name: &str) -> Result<ApiPath, ApiError> {
-    ApiPath::from("/v1/partners").push_name("NAME", name)
-}
-
 /// Asks a domain to become a partner.
 async fn request(global: &Global, args: RequestArgs) -> anyhow::Result<()> {
     let RequestArgs { name, id, address, message } = args;
     let body = RequestBody { name: name.clone(), federation_id: id, address, message };
-    let response = Client::find(global)?.post("/v1/partners/request", &body).await?;
+    let response = global.client()?.post(routes::request_partner(), &body).await?;
     response::print_response(global, &response, |Done { done, .. }| {
         if done {
             format!("partner {name} added")
@@ -219,21 +220,19 @@ async fn request(global: &Global, args: RequestArgs) -> anyhow::Result<()> {
 /// Accepts a domain that asked to become a partner.
 async fn approve(global: &Global, domain: &str, name: String) -> anyhow::Result<()> {
     let what = format!("approved {domain} as partner {name}");
-    let path = ApiPath::from("/v1/partners/requests").push_name("DOMAIN", domain);
-    let response = Client::find(global)?.post(path?.push("approve"), &ApproveBody { name }).await?;
+    let response = global.client()?.post(routes::approve_partner(domain), &ApproveBody { name }).await?;
     print_confirmation(global, &response, &what)
 }
 
 /// Rejects a domain that asked to become a partner.
 async fn reject(global: &Global, domain: &str) -> anyhow::Result<()> {
-    let path = ApiPath::from("/v1/partners/requests").push_name("DOMAIN", domain);
-    let response = Client::find(global)?.post_empty(path?.push("reject")).await?;
+    let response = global.client()?.post_empty(routes::reject_partner(domain)).await?;
     print_confirmation(global, &response, &format!("rejected the request of {domain}"))
 }
 
 /// Pings a partner, and prints the round-trip time and the partner's description.
 async fn ping(global: &Global, name: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post_empty(path(name)?.push("ping")).await?;
+    let response = global.client()?.post_empty(routes::ping_partner(name)).await?;
     let mut described = None;
     response::print_response(global, &response, |Pong { round_trip_ms, federator }| {
         described = federator;
@@ -247,9 +246,9 @@ async fn ping(global: &Global, name: &str) -> anyhow::Result<()> {
 
 /// Prints a token for another domain.
 async fn invite(global: &Global, name: String, ttl: Span) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let notes = consequences(&client, LabAction::Invite, Some(&name), None).await?;
-    let response = client.post("/v1/partners/invite", &PartnerInviteBody { name, ttl: Some(ttl) }).await?;
+    let response = client.post(routes::invite_partner(), &PartnerInviteBody { name, ttl: Some(ttl) }).await?;
     print_notes(global, &notes);
     let PartnerInvited { token, command, warning, .. } = response::read(&response)?;
     let place = format!("on a supernode of the other domain within {ttl}");
@@ -261,14 +260,14 @@ async fn accept(global: &Global, token: &str, name: String) -> anyhow::Result<()
     // Parse the token here, so that a typing error is reported even without a daemon.
     let token: PartnerToken = token.parse().map_err(|error| WrongUsage(format!("{error}")))?;
     let body = AcceptBody { token: token.to_string(), name };
-    let response = Client::find(global)?.post("/v1/partners/accept", &body).await?;
+    let response = global.client()?.post(routes::accept_partner(), &body).await?;
     response::print_response(global, &response, |partner| describe_change(&partner, "added"))
 }
 
 /// Suspends a partner, and names its workloads that still run.
 async fn suspend(global: &Global, name: &str) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let response = client.post_empty(path(name)?.push("suspend")).await?;
+    let client = global.client()?;
+    let response = client.post_empty(routes::suspend_partner(name)).await?;
     response::print_response(global, &response, |partner| describe_change(&partner, "suspended"))?;
     let Partner { name, .. } = response::read(&response)?;
     print_notes(global, &consequences(&client, LabAction::Suspend, Some(&name), None).await?);
@@ -283,12 +282,10 @@ pub(in crate::cli) async fn consequences(
     pool: Option<&str>,
 ) -> anyhow::Result<Consequences> {
     let action = serde_json::to_value(action)?;
-    let mut path = ApiPath::from("/v1/labs/consequences");
-    for (field, value) in [("action", action.as_str()), ("lab", lab), ("pool", pool)] {
-        if let Some(value) = value {
-            path = path.with_query(field, value)?;
-        }
-    }
+    let path = routes::consequences()
+        .with_optional("action", action.as_str())
+        .with_optional("lab", lab)
+        .with_optional("pool", pool);
     client.read(path).await
 }
 
@@ -301,8 +298,8 @@ pub(in crate::cli) fn print_notes(global: &Global, Consequences { notes, .. }: &
 }
 
 /// Suspends or resumes a partnership.
-async fn switch(global: &Global, name: &str, action: &'static str, done: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post_empty(path(name)?.push(action)).await?;
+async fn switch(global: &Global, route: Route, done: &str) -> anyhow::Result<()> {
+    let response = global.client()?.post_empty(route).await?;
     response::print_response(global, &response, |partner| describe_change(&partner, done))
 }
 
@@ -318,30 +315,30 @@ async fn plan(global: &Global, args: PlanArgs, register: bool) -> anyhow::Result
         )
     };
     let body = PlanBody { name, federation_id: id, address, secret, register };
-    let response = Client::find(global)?.post("/v1/partners", &body).await?;
+    let response = global.client()?.post(routes::partners(), &body).await?;
     print_confirmation(global, &response, &what)
 }
 
 /// Accepts another certificate of a partner.
 async fn certificate(global: &Global, name: &str, fingerprint: String) -> anyhow::Result<()> {
-    let response = Client::find(global)?.put(path(name)?.push("certificate"), &CertificateBody { fingerprint }).await?;
+    let response = global.client()?.put(routes::partner_certificate(name), &CertificateBody { fingerprint }).await?;
     print_confirmation(global, &response, &format!("accepted the new certificate of {name}"))
 }
 
 /// Replaces the secret of a partner.
 async fn replace_secret(global: &Global, name: &str, secret: String) -> anyhow::Result<()> {
-    let response = Client::find(global)?.put(path(name)?.push("secret"), &SecretBody { secret }).await?;
+    let response = global.client()?.put(routes::partner_secret(name), &SecretBody { secret }).await?;
     print_confirmation(global, &response, &format!("replaced the secret for {name}"))
 }
 
-async fn change_registration(global: &Global, name: &str, action: &'static str, done: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post_empty(path(name)?.push(action)).await?;
+async fn change_registration(global: &Global, name: &str, route: Route, done: &str) -> anyhow::Result<()> {
+    let response = global.client()?.post_empty(route).await?;
     print_confirmation(global, &response, &format!("{done} {name}"))
 }
 
 /// Prints the steps that end a partnership, each with its command.
 async fn leave_plan(global: &Global, name: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.get(path(name)?.push("leave-plan")).await?;
+    let response = global.client()?.get(routes::leave_plan(name)).await?;
     response::print_response(global, &response, |obstacles: Vec<Obstacle>| {
         let steps = (1..).zip(&obstacles).map(|(number, Obstacle { what, command })| {
             let how = command.as_ref().map_or_else(|| format!("only {name} can do this step"), Cell::cell);
@@ -353,8 +350,8 @@ async fn leave_plan(global: &Global, name: &str) -> anyhow::Result<()> {
 
 /// Removes a partner.
 async fn remove(global: &Global, name: &str, force: bool) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let path = if force { path(name)?.with_query("force", "local")? } else { path(name)? };
+    let client = global.client()?;
+    let path = routes::partner(name).with_optional("force", force.then_some("local"));
     let response = client.delete(path).await?;
     let what = "removed";
     response::print_response(global, &response, |removed| match removed {

@@ -1,13 +1,16 @@
 //! `tombolo subscription …`: regular queries for partners' offers; partners keep no record of subscriptions.
 
 use clap::{Args, Subcommand};
-use daemon::api::schema::{ApiError, SubscribeBody, Subscription, SubscriptionChanged};
+use client::routes;
+use daemon::api::schema::{SubscribeBody, Subscription, SubscriptionChanged};
 use kernel::Span;
 
-use crate::cli::{
-    Global, TableArgs,
-    client::{Client, api_path::ApiPath, complete, response},
-    output::tables,
+use crate::{
+    cli::{
+        Global, TableArgs,
+        arguments::complete,
+        output::{response, tables},
+    },
     terminal,
 };
 
@@ -67,13 +70,13 @@ pub(crate) async fn subscription(global: &Global, command: SubscriptionCommand) 
                 interval: Some(interval),
                 detail: Some(detail),
             };
-            let response = Client::find(global)?.post("/v1/subscriptions", &body).await?;
+            let response = global.client()?.post(routes::subscriptions(), &body).await?;
             response::print_response(global, &response, |SubscriptionChanged { id }| {
                 terminal::escape_controls(&format!("created subscription {id} to {partner}"))
             })
         }
         SubscriptionCommand::Run { id } => {
-            let response = Client::find(global)?.post_empty(path(id)?.push("run")).await?;
+            let response = global.client()?.post_empty(routes::run_subscription(id)).await?;
             response::print_response(global, &response, |Subscription { offers, last, .. }| {
                 let (new, changed, vanished) =
                     last.map_or((0, 0, 0), |last| (last.new.len(), last.changed.len(), last.vanished.len()));
@@ -81,15 +84,10 @@ pub(crate) async fn subscription(global: &Global, command: SubscriptionCommand) 
             })
         }
         SubscriptionCommand::Remove { id } => {
-            let response = Client::find(global)?.delete(path(id)?).await?;
+            let response = global.client()?.delete(routes::subscription(id)).await?;
             response::print_response(global, &response, |SubscriptionChanged { id }| {
                 format!("removed subscription {id}")
             })
         }
     }
-}
-
-/// Returns the API path of a subscription.
-fn path(id: u64) -> Result<ApiPath, ApiError> {
-    ApiPath::from("/v1/subscriptions").push_name("ID", &id.to_string())
 }

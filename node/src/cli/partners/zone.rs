@@ -2,19 +2,19 @@
 //! partners.
 
 use clap::{Args, Subcommand};
-use daemon::api::schema::{ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody};
+use client::routes::{self, Route};
+use daemon::api::schema::{FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody};
 
-use crate::cli::{
-    Global, TableArgs,
-    arguments::amounts,
-    client::{
-        Client,
-        api_path::ApiPath,
-        complete,
-        response::{self, print_confirmation},
+use crate::{
+    cli::{
+        Global, TableArgs,
+        arguments::{amounts, complete},
+        output::{
+            response::{self, print_confirmation},
+            tables,
+        },
     },
     exit::WrongUsage,
-    output::tables,
     terminal,
 };
 
@@ -149,19 +149,19 @@ pub(crate) struct CreateArgs {
 }
 
 pub(crate) async fn federator(global: &Global, command: FederatorCommand) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let response = match command {
-        FederatorCommand::Show => client.get("/v1/federator").await?,
+        FederatorCommand::Show => client.get(routes::federator()).await?,
         FederatorCommand::Set(FederatorArgs { operator, country, mcc, mnc, locator }) => {
             let mnc = Some(mnc).filter(|mnc| !mnc.is_empty());
-            client.put("/v1/federator", &FederatorBody { operator, country, mcc, mnc, locator }).await?
+            client.put(routes::federator(), &FederatorBody { operator, country, mcc, mnc, locator }).await?
         }
         FederatorCommand::Secret => {
-            let response = client.post_empty("/v1/federator/secret").await?;
+            let response = client.post_empty(routes::federator_secret()).await?;
             return response::print_response(global, &response, |Secret { secret }| secret);
         }
         FederatorCommand::Delete => {
-            let response = client.delete("/v1/federator").await?;
+            let response = client.delete(routes::federator()).await?;
             return print_confirmation(global, &response, "deleted this domain's description");
         }
     };
@@ -177,25 +177,24 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
         ZoneCommand::Create(CreateArgs { zone, node, label, geolocation, city, region, locality, country }) => {
             let what = format!("created zone {zone}");
             let body = ZoneBody { id: zone, nodes: node, label, geolocation, city, state: region, locality, country };
-            let response = Client::find(global)?.post("/v1/zones", &body).await?;
+            let response = global.client()?.post(routes::zones(), &body).await?;
             print_confirmation(global, &response, &what)
         }
         ZoneCommand::Delete { zone } => {
-            let response = Client::find(global)?.delete(path(&zone)?).await?;
+            let response = global.client()?.delete(routes::zone(&zone)).await?;
             print_confirmation(global, &response, &format!("deleted zone {zone}"))
         }
         ZoneCommand::TakeOver { node } => {
-            let path = ApiPath::from("/v1/zones/take-over").push_name("NODE", &node);
-            let response = Client::find(global)?.post_empty(path?).await?;
+            let response = global.client()?.post_empty(routes::take_over(&node)).await?;
             print_confirmation(global, &response, &format!("took over the zones and partners of {node}"))
         }
         ZoneCommand::Share { zone: Some(zone), federation: Some(federation), limit, .. } => {
             let body = FederationShareBody { limit: limit.as_deref().map(amounts::list).transpose()? };
-            let response = Client::find(global)?.put(federation_path(&zone, &federation)?, &body).await?;
+            let response = global.client()?.put(routes::zone_federation(&zone, &federation), &body).await?;
             print_confirmation(global, &response, &format!("shared zone {zone} with federation {federation}"))
         }
         ZoneCommand::Unshare { zone: Some(zone), federation: Some(federation), .. } => {
-            let response = Client::find(global)?.delete(federation_path(&zone, &federation)?).await?;
+            let response = global.client()?.delete(routes::zone_federation(&zone, &federation)).await?;
             print_confirmation(global, &response, &format!("stopped sharing zone {zone} with federation {federation}"))
         }
         ZoneCommand::Share { partner: None, .. } | ZoneCommand::Unshare { partner: None, .. } => {
@@ -206,33 +205,19 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
             let limit = limit.as_deref().map(amounts::list).transpose()?;
             let guaranteed = guaranteed.as_deref().map(amounts::list).transpose()?;
             let body = ShareBody { partner, limit, guaranteed };
-            let response = Client::find(global)?.post(path_or_all(zone.as_deref())?.push("share"), &body).await?;
+            let response =
+                global.client()?.post(zone.map_or_else(routes::share_zones, routes::share_zone), &body).await?;
             print_confirmation(global, &response, &what)
         }
         ZoneCommand::Unshare { zone, partner: Some(partner), .. } => {
             let what = format!("stopped sharing {} with {partner}", name_or_all(zone.as_deref()));
-            let path = path_or_all(zone.as_deref())?.push("unshare");
-            let response = Client::find(global)?.post(path, &PartnerBody { partner }).await?;
+            let path = zone.map_or_else(routes::unshare_zones, routes::unshare_zone);
+            let response = global.client()?.post(path, &PartnerBody { partner }).await?;
             print_confirmation(global, &response, &what)
         }
-        ZoneCommand::Register(of) => post_for_zone(global, of, "register", "registered").await,
-        ZoneCommand::Deregister(of) => post_for_zone(global, of, "deregister", "deregistered").await,
+        ZoneCommand::Register(of) => post_for_zone(global, of, routes::register_zone, "registered").await,
+        ZoneCommand::Deregister(of) => post_for_zone(global, of, routes::deregister_zone, "deregistered").await,
     }
-}
-
-/// Returns the API path of a zone.
-fn path(zone: &str) -> Result<ApiPath, ApiError> {
-    ApiPath::from("/v1/zones").push_name("ZONE", zone)
-}
-
-/// Returns the API path of a zone's share with a federation.
-fn federation_path(zone: &str, federation: &str) -> Result<ApiPath, ApiError> {
-    path(zone)?.push("federations").push_name("NAME", federation)
-}
-
-/// Returns the API path of a zone, or of all zones.
-fn path_or_all(zone: Option<&str>) -> Result<ApiPath, ApiError> {
-    zone.map_or_else(|| Ok(ApiPath::from("/v1/zones")), path)
 }
 
 fn name_or_all(zone: Option<&str>) -> String {
@@ -243,10 +228,10 @@ fn name_or_all(zone: Option<&str>) -> String {
 async fn post_for_zone(
     global: &Global,
     PartnerZoneArgs { zone, partner }: PartnerZoneArgs,
-    action: &'static str,
+    route: fn(String) -> Route<(), PartnerBody>,
     done: &str,
 ) -> anyhow::Result<()> {
     let what = format!("{done} zone {zone} of {partner}");
-    let response = Client::find(global)?.post(path(&zone)?.push(action), &PartnerBody { partner }).await?;
+    let response = global.client()?.post(route(zone), &PartnerBody { partner }).await?;
     print_confirmation(global, &response, &what)
 }

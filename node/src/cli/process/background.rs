@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
+use client::{error::VersionMismatch, routes, wait};
 use daemon::{
     api::schema::{RunState, RunningWorkload, Status},
     data_dir::DataDir,
@@ -24,17 +25,14 @@ use super::{
     autostart::{self, Starts},
     local_daemon::{LocalDaemon, is_locked},
 };
-use crate::cli::{
-    Global,
+use crate::{
     cells::{Cell as _, listed},
-    client::{Client, VersionMismatch},
-    system_node, terminal,
+    cli::{Global, system_node},
+    terminal,
 };
 
 /// Longest wait for a daemon to start or to end: a large ledger takes many seconds to read.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time between two looks at it, which people don't notice.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest wait for the list of workloads before a stop, which must also work if the daemon hangs.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between two lists of the workloads that a stopping daemon waits for. Most daemons have ended before the first.
@@ -104,7 +102,7 @@ pub(crate) async fn start_command(global: &Global) -> anyhow::Result<()> {
     let started = ensure_running(global, &data).await?;
     let state = started.map_or_else(|| "is already running".to_owned(), |started| started.describe(global));
     terminal::print_line(&format!("the daemon {state}"))?;
-    let status = async { Client::find(global)?.read::<Vec<Status>>("/v1/status").await };
+    let status = async { global.client()?.read(routes::status()).await };
     match timeout(STATUS_TIMEOUT, status).await {
         Ok(Ok(status)) if status.iter().any(Status::is_drained) => {
             let end = global.command("tombolo node drain --end");
@@ -212,16 +210,14 @@ pub(crate) async fn restart(global: &Global, data: &DataDir, starts: u32) -> any
 async fn restart_in_place(global: &Global, daemon: &LocalDaemon, starts: u32) -> anyhow::Result<()> {
     daemon.request_restart().await?;
     let has_restarted = async || {
-        let status = Client::find(global)?.read::<Vec<Status>>("/v1/status").await?;
+        let status = global.client()?.read(routes::status()).await?;
         anyhow::Ok(status.iter().any(|status| status.starts != starts))
     };
-    let restarted = async {
-        while !has_restarted().await.unwrap_or(false) {
-            ensure!(!daemon.has_ended(), "the daemon did not start again: its log says why");
-            sleep(LOOK_INTERVAL).await;
-        }
-        Ok(())
-    };
+    let restarted = wait::until_true(async || {
+        let is_back = has_restarted().await.unwrap_or(false);
+        ensure!(is_back || !daemon.has_ended(), "the daemon did not start again: its log says why");
+        Ok(is_back)
+    });
     let late = async {
         follow_shutdowns(global, daemon.process, &mut None).await;
         sleep(CHANGE_TIMEOUT).await;
@@ -237,15 +233,11 @@ async fn restart_in_place(global: &Global, daemon: &LocalDaemon, starts: u32) ->
 async fn take_turn(data: &DataDir, patience: Duration) -> Option<NameLock> {
     let folder = fs::canonicalize(data.path()).ok()?;
     let name = format!("tombolo-start-{}", Digest::of(folder.as_os_str().as_encoded_bytes()));
-    let taken = async {
-        loop {
-            match NameLock::take(&name) {
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse => sleep(LOOK_INTERVAL).await,
-                result => return result.ok(),
-            }
-        }
-    };
-    timeout(patience, taken).await.ok()?
+    let taken = wait::until(async || match NameLock::take(&name) {
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(None),
+        lock => Ok(Some(lock?)),
+    });
+    timeout(patience, taken).await.ok()?.ok()
 }
 
 /// Starts the daemon in a working folder; by default, in that of this command.
@@ -293,25 +285,25 @@ async fn start(
 }
 
 async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Child>) -> anyhow::Result<()> {
-    let ready = async {
-        while async { Client::find_any_version(global)?.get("/v1/status").await }.await.is_err() {
-            // If the command's parent ignores SIGCHLD, the exit status is lost.
-            if let Some(status) = child.as_mut().and_then(|child| child.try_wait().transpose()) {
-                let log = fs::read(data.log()).unwrap_or_default();
-                let log = String::from_utf8_lossy(&log);
-                // A crash ends with hints about backtraces, which don't name its cause.
-                ensure!(
-                    !status.is_ok_and(|status| status.code() == Some(PANICKED)),
-                    "the daemon crashed while starting: see its log in {}",
-                    data.log().display()
-                );
-                let reason = log.lines().last().unwrap_or_default().trim_start_matches("tombolo: ");
-                bail!("the daemon did not start: {reason}");
-            }
-            sleep(LOOK_INTERVAL).await;
+    let ready = wait::until_true(async || {
+        if async { global.client_of_any_version()?.get(routes::status()).await }.await.is_ok() {
+            return Ok(true);
         }
-        Ok(())
-    };
+        // If the command's parent ignores SIGCHLD, the exit status is lost.
+        if let Some(status) = child.as_mut().and_then(|child| child.try_wait().transpose()) {
+            let log = fs::read(data.log()).unwrap_or_default();
+            let log = String::from_utf8_lossy(&log);
+            // A crash ends with hints about backtraces, which don't name its cause.
+            ensure!(
+                !status.is_ok_and(|status| status.code() == Some(PANICKED)),
+                "the daemon crashed while starting: see its log in {}",
+                data.log().display()
+            );
+            let reason = log.lines().last().unwrap_or_default().trim_start_matches("tombolo: ");
+            bail!("the daemon did not start: {reason}");
+        }
+        Ok(false)
+    });
     let seconds = CHANGE_TIMEOUT.as_secs();
     let late = || {
         format!("the daemon did not answer within {seconds} s: run `{}` to check it", global.command("tombolo doctor"))
@@ -326,11 +318,7 @@ pub(crate) async fn stop(
     daemon: &LocalDaemon,
 ) -> anyhow::Result<Option<Vec<RunningWorkload>>> {
     daemon.request_stop(data).await?;
-    let ended = async {
-        while is_locked(data) {
-            sleep(LOOK_INTERVAL).await;
-        }
-    };
+    let ended = wait::until_true(async || Ok(!is_locked(data)));
     let seconds = CHANGE_TIMEOUT.as_secs();
     let kill = daemon
         .process
@@ -341,7 +329,7 @@ pub(crate) async fn stop(
         sleep(CHANGE_TIMEOUT).await;
     };
     tokio::select! {
-        () = ended => Ok(latest),
+        ended = ended => ended.map(|()| latest),
         () = late => bail!("the daemon did not stop within {seconds} s: {kill} to force it to stop"),
     }
 }
@@ -367,7 +355,7 @@ async fn follow_shutdowns(global: &Global, process: Option<Pid>, latest: &mut Op
 }
 
 async fn workloads(global: &Global) -> Option<Vec<RunningWorkload>> {
-    timeout(STATUS_TIMEOUT, async { Client::find_any_version(global)?.read("/v1/ps").await }).await.ok()?.ok()
+    timeout(STATUS_TIMEOUT, async { global.client_of_any_version()?.read(routes::ps()).await }).await.ok()?.ok()
 }
 
 /// Separates the daemon from its terminal, and limits the size of its log.

@@ -3,13 +3,17 @@
 use std::{fs, time::Duration};
 
 use anyhow::{Context as _, ensure};
+use client::{
+    Client,
+    routes::{self, Route},
+};
 use daemon::{api::schema::DaemonProcess, data_dir::DataDir};
 use ledger::{DirLock, LockError};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use system::other_process::{Badge, Invocation};
 use tokio::time::timeout;
 
-use crate::cli::client::Client;
+use crate::cli::locator::client_of_owner;
 
 /// Longest wait for a response, after which the daemon counts as hung.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -90,11 +94,11 @@ impl LocalDaemon {
     }
 
     pub(crate) async fn request_restart(&self) -> anyhow::Result<()> {
-        self.post("/v1/daemon/restart").await.context("cannot restart the daemon")
+        self.post(routes::restart_daemon()).await.context("cannot restart the daemon")
     }
 
     pub(crate) async fn request_stop(&self, data: &DataDir) -> anyhow::Result<()> {
-        let Err(error) = self.post("/v1/daemon/stop").await else { return Ok(()) };
+        let Err(error) = self.post(routes::stop_daemon()).await else { return Ok(()) };
         // It may have ended while this command was waiting, and its id may then be reused.
         let holder = match DirLock::take(data.path()) {
             Err(LockError::InUse { pid, .. }) => pid,
@@ -104,7 +108,7 @@ impl LocalDaemon {
         process.and_then(|process| Ok(kill_process(process, Signal::TERM)?)).context("cannot stop the daemon")
     }
 
-    async fn post(&self, path: &'static str) -> anyhow::Result<()> {
+    async fn post(&self, path: Route) -> anyhow::Result<()> {
         let response = async { timeout(RESPONSE_TIMEOUT, self.api.as_ref()?.post_empty(path)).await.ok() };
         response.await.context("it isn't responding: repeat this command")?.map(drop)
     }
@@ -115,8 +119,8 @@ pub(crate) fn is_locked(data: &DataDir) -> bool {
 }
 
 async fn ask(data: &DataDir) -> Option<(Client, DaemonProcess)> {
-    let client = Client::of_owner(data)?;
-    let process = timeout(RESPONSE_TIMEOUT, client.read("/v1/daemon")).await.ok()?.ok()?;
+    let client = client_of_owner(data)?;
+    let process = timeout(RESPONSE_TIMEOUT, client.read(routes::daemon())).await.ok()?.ok()?;
     Some((client, process))
 }
 

@@ -2,24 +2,27 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, anyhow};
 use clap::Args;
+use client::{
+    Client,
+    intents::{wait_until_gone, wait_until_stopped},
+    routes,
+    volumes::fetch,
+};
 use daemon::{
-    api::schema::{ApiError, Condition, Intent, Phase, ServiceNames},
+    api::schema::{Condition, Intent, Phase, ServiceNames},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
-use rear_proto::Code;
 use serde_json::json;
 
 use super::{
-    intents::{is_live, notes_of_kept, path, wait_for_change},
-    lifecycle::wait_until_stopped,
-    volume::fetch,
+    intents::{is_live, notes_of_kept},
+    volume::bring_home,
 };
-use crate::cli::{
-    Global,
-    client::{Client, complete, response::read},
+use crate::{
+    cli::{Global, arguments::complete},
     terminal,
 };
 
@@ -47,11 +50,11 @@ pub(crate) struct DeleteArgs {
 
 /// Deletes intents, and waits until their resources are released if `--wait` is set.
 pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     // A mistake in one name must not leave the others half deleted.
     let mut ids = Vec::new();
     for name in &args.ids {
-        let Intent { id, .. } = client.read(path(name)?).await?;
+        let Intent { id, .. } = client.read(routes::intent(name)).await?;
         ids.extend((!ids.contains(&id)).then_some(id));
     }
     for id in ids.iter().filter(|_| !args.delete_data) {
@@ -75,16 +78,15 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
 
 /// Stops a workload with writable mounts, and brings their files home.
 async fn fetch_mounts(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {
-    let own = path(&id.to_string())?;
-    let intent: Intent = client.read(own.clone()).await?;
+    let intent: Intent = client.read(routes::intent(id)).await?;
     if intent.phase == Phase::Deleted {
         return Ok(());
     }
-    let is_unfetched = fetch::check_unfetched(global, &intent).await?;
+    let is_unfetched = fetch::check_unfetched(client, &intent).await?;
     // A single file only gets a volume once it has changed, which may be at its container's exit.
     let may_change = fetch::has_mounts(id) && intent.state != Condition::Silent;
     if is_live(&intent) && (is_unfetched || may_change) {
-        client.post(own.push("services").push("stop"), &ServiceNames { services: Vec::new() }).await?;
+        client.post(routes::stop_services(id), &ServiceNames { services: Vec::new() }).await?;
         if is_unfetched {
             wait_until_stopped(client, id, timeout).await?;
         } else {
@@ -92,14 +94,11 @@ async fn fetch_mounts(global: &Global, client: &Client, id: IntentId, timeout: S
             let _ = wait_until_stopped(client, id, timeout.min(TIMEOUT)).await;
         }
     }
-    fetch::bring_home(global, id).await
+    bring_home(global, id).await
 }
 
 async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, timeout: Duration) -> anyhow::Result<()> {
-    let mut call = path(&id.to_string())?;
-    if deletes_data {
-        call = call.with_query("deleteData", "true")?;
-    }
+    let call = routes::intent(id).with_optional("deleteData", deletes_data.then_some(true));
     // The daemon responds once the deletion is on its disk, which may be full.
     let recorded = tokio::time::timeout(timeout, client.delete(call)).await;
     recorded.with_context(|| {
@@ -114,7 +113,7 @@ async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, tim
 /// Prints one line for a deleted intent, and notes about its data.
 async fn print_deleted(global: &Global, client: &Client, id: IntentId, word: &str) -> anyhow::Result<()> {
     // Nodes keep only the most recently deleted intents, and all that have data.
-    let deleted: Option<Intent> = client.read(path(&id.to_string())?).await.ok();
+    let deleted: Option<Intent> = client.read(routes::intent(id)).await.ok();
     if global.json() {
         let mut response = json!({ "id": id, "phase": word });
         if let Some(Intent { kept, .. }) = deleted.filter(|intent| !intent.kept.is_empty()) {
@@ -129,24 +128,4 @@ async fn print_deleted(global: &Global, client: &Client, id: IntentId, word: &st
     notes.extend(deleted.filter(|intent| intent.phase == Phase::Deleted).and_then(|intent| intent.problem));
     notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {note}")));
     Ok(())
-}
-
-/// Waits until all resources of an intent are released; fails after the timeout.
-async fn wait_until_gone(client: &Client, id: IntentId, watch: Stopwatch, timeout: Duration) -> anyhow::Result<()> {
-    let mut version = 0;
-    loop {
-        let remaining = timeout.saturating_sub(watch.elapsed());
-        let intent: Intent = match wait_for_change(client, id, version, remaining).await {
-            // Nodes keep only the most recently deleted intents, so this one has been deleted, too.
-            Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => return Ok(()),
-            response => read(&response?)?,
-        };
-        version = intent.version.unwrap_or(0);
-        if intent.phase == Phase::Deleted {
-            return Ok(());
-        }
-        if remaining.is_zero() {
-            bail!("workload {id} is being deleted, but its resources were not released within {timeout:?}");
-        }
-    }
 }

@@ -7,6 +7,7 @@ use std::{
 
 use anyhow::bail;
 use clap::{Args, builder::NonEmptyStringValueParser};
+use client::routes;
 use containers::command_client::{self, End, Printed, Size};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use tokio::{
@@ -15,9 +16,8 @@ use tokio::{
 };
 
 use super::replica::ReplicaArgs;
-use crate::cli::{
-    Global,
-    client::{Client, complete},
+use crate::{
+    cli::{Global, arguments::complete},
     exit::{JobFailed, OwnError},
     terminal,
 };
@@ -91,20 +91,15 @@ async fn run(global: &Global, mut args: ExecArgs) -> anyhow::Result<()> {
         }
         args.entrypoint = Some(args.command.remove(0));
     }
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let (has_input, has_terminal) = args.streams(io::stdin().is_terminal(), io::stdout().is_terminal());
-    let path = args.replica.path(&client, &args.id, "exec").await?;
-    let path = path.with_query("command", &serde_json::to_string(&args.command)?)?;
-    let mut path = path.with_query("stdin", &has_input.to_string())?.with_query("tty", &has_terminal.to_string())?;
-    for (field, value) in [
-        ("user", args.user.as_deref()),
-        ("new", args.new.then_some("true")),
-        ("entrypoint", args.entrypoint.as_deref()),
-    ] {
-        if let Some(value) = value {
-            path = path.with_query(field, value)?;
-        }
-    }
+    let path = args.replica.route(&client, &args.id, routes::exec).await?;
+    let path = path.with_query("command", serde_json::to_string(&args.command)?);
+    let path = path.with_query("stdin", has_input).with_query("tty", has_terminal);
+    let path = path
+        .with_optional("user", args.user.as_ref())
+        .with_optional("new", args.new.then_some(true))
+        .with_optional("entrypoint", args.entrypoint.as_ref());
     let stream = client.upgrade(path, command_client::upgrade_headers()).await?;
 
     let raw = (has_input && has_terminal).then(RawMode::enter).flatten();

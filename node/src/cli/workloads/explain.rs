@@ -2,22 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use client::{names, read, routes};
 use daemon::api::schema::{ExplainedWorkload, Explanation, IncompatiblePeer, PathKind};
 use kernel::Span;
 
-use super::intents;
-use crate::cli::{
-    Global,
+use crate::{
     cells::Cell,
-    client::{Client, response::read},
-    names,
+    cli::Global,
     terminal::{self, HEADING},
 };
 
 /// Prints the explanation of an intent's state.
 pub(crate) async fn explain(global: &Global, id: &str) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let response = client.get(intents::path(id)?.push("explain")).await?;
+    let client = global.client()?;
+    let response = client.get(routes::explain(id)).await?;
     if global.json() {
         return terminal::print_json(&response);
     }
@@ -40,11 +38,10 @@ fn lines(explanation: &Explanation, is_verbose: bool) -> Vec<String> {
         });
     }
     lines.extend(explanation.incompatible.iter().map(|peer| format!("{}.", peer.sentence().cell())));
-    lines.extend(position.as_ref().map(|position| format!("It is {}.", crate::cli::cells::position(position))));
+    lines.extend(position.as_ref().map(|position| format!("It is {}.", crate::cells::position(position))));
     lines.extend(reason.as_ref().map(|reason| format!("Reason: {}", names::in_text(&reason.cell()))));
-    lines.extend(
-        explanation.schedules.iter().map(|schedule| format!("Schedule: {}", crate::cli::cells::schedule(schedule))),
-    );
+    lines
+        .extend(explanation.schedules.iter().map(|schedule| format!("Schedule: {}", crate::cells::schedule(schedule))));
     let has_ended = phase.has_ended();
     for workload in workloads {
         lines.push(String::new());

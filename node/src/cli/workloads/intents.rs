@@ -1,26 +1,21 @@
 //! Commands that list and show intents.
 
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
+use client::{names, read, routes};
 use daemon::{
-    api::schema::{
-        ApiError, Condition, Intent, IntentEvent, Phase, ReplicaGpu, ReplicaUsage, Status, Step, Submitted, Usage,
-        Workload,
-    },
+    api::schema::{Condition, Intent, IntentEvent, Phase, ReplicaUsage, Status, Step, Submitted, Usage, Workload},
     clock,
 };
 use federation::WarningKind;
-use kernel::IntentId;
-use serde_json::Value;
 
 use super::services;
-use crate::cli::{
-    Global, TableArgs,
+use crate::{
     cells::{self, Cell, places_of_kept, short_node_id, silence, size},
-    client::{Client, api_path::ApiPath, complete, response::read},
-    names,
-    output::{port_address, tables},
+    cli::{
+        Global, TableArgs,
+        arguments::complete,
+        output::{port_address, tables},
+    },
     terminal::{self, DIM, HEADING},
 };
 
@@ -53,8 +48,7 @@ pub(crate) enum IntentsCommand {
     },
 }
 
-/// Maximum time for which the daemon delays a response to wait for changes.
-const LONG_POLL: Duration = Duration::from_secs(5);
+pub(crate) use client::intents::{is_deleted, is_live, named};
 
 /// Number of the latest events that `show` prints.
 const EVENTS: usize = 10;
@@ -85,7 +79,7 @@ pub(crate) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
     if global.json() {
         return Ok(());
     }
-    let status: Vec<Status> = Client::find(global)?.read("/v1/status").await.unwrap_or_default();
+    let status: Vec<Status> = global.client()?.read(routes::status()).await.unwrap_or_default();
     for warning in status.iter().flat_map(|status| &status.warnings) {
         if warning.is(WarningKind::Access) || warning.is(WarningKind::Removed) {
             terminal::eprint_line(&format!("warning: {}; see `tombolo status`", warning.text.cell()));
@@ -94,26 +88,10 @@ pub(crate) async fn warn_of_lost_access(global: &Global) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the intent when its version exceeds `after`, or after a timeout.
-pub(crate) async fn wait_for_change(
-    client: &Client,
-    id: IntentId,
-    after: u64,
-    remaining: Duration,
-) -> anyhow::Result<Value> {
-    let wait = remaining.min(LONG_POLL).as_millis().to_string();
-    client.get(path(&id.to_string())?.with_query("after", &after.to_string())?.with_query("waitMs", &wait)?).await
-}
-
-/// Returns the API path of an intent, by its id, the start of it, or its name.
-pub(crate) fn path(id: &str) -> Result<ApiPath, ApiError> {
-    ApiPath::from("/v1/intents").push_name("ID", id)
-}
-
 /// Prints one intent.
 async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let response = client.get(path(id)?).await?;
+    let client = global.client()?;
+    let response = client.get(routes::intent(id)).await?;
     if global.json() {
         return terminal::print_json(&response);
     }
@@ -137,9 +115,10 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     for peer in &intent.incompatible {
         terminal::print_line(&format!("warning: {}", peer.sentence().cell()))?;
     }
-    intent.position.iter().try_for_each(|position| {
-        terminal::print_line(&format!("position: {}", crate::cli::cells::position(position)))
-    })?;
+    intent
+        .position
+        .iter()
+        .try_for_each(|position| terminal::print_line(&format!("position: {}", crate::cells::position(position))))?;
     for schedule in &intent.schedules {
         terminal::print_line(&format!("schedule: {}", cells::schedule(schedule)))?;
     }
@@ -147,7 +126,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         terminal::print_line(&format!("tasks: {}", crate::cli::output::job_state::state(&intent)))?;
     }
     // The rest is still shown if a provider doesn't report its use, or the token may not read a part.
-    let usage: Option<Usage> = client.read(path(id)?.push("usage")).await.ok();
+    let usage: Option<Usage> = client.read(routes::intent_usage(id)).await.ok();
     let services = services::of(&client, intent.id).await;
     for workload in &intent.workloads {
         let name = services::name_of(&services, workload).cell();
@@ -171,7 +150,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     if !intent.stopped.is_empty() {
         terminal::print_line(&format!("stopped services: {}", intent.stopped.join(", ").cell()))?;
     }
-    for gpu in client.read::<Vec<ReplicaGpu>>(path(id)?.push("gpus")).await.unwrap_or_default() {
+    for gpu in client.read(routes::intent_gpus(id)).await.unwrap_or_default() {
         terminal::print_line(&format!(
             "{}: {}",
             gpu.workload.cell(),
@@ -185,7 +164,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         terminal::print_line(&services::access(port))?;
     }
     services::print_warnings(&services.ports);
-    let events: Vec<IntentEvent> = client.read(path(id)?.push("events")).await.unwrap_or_default();
+    let events: Vec<IntentEvent> = client.read(routes::intent_events(id)).await.unwrap_or_default();
     events.iter().skip(events.len().saturating_sub(EVENTS)).try_for_each(print_event)?;
     if steps {
         intent.steps.iter().flatten().try_for_each(print_step)?;
@@ -205,29 +184,16 @@ pub(crate) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     notes
 }
 
-/// Returns the intents of this name.
-pub(crate) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
-    client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await
-}
-
-pub(crate) fn is_deleted(intent: &Intent) -> bool {
-    intent.phase == Phase::Deleted || intent.deleting
-}
-
-pub(crate) fn is_live(intent: &Intent) -> bool {
-    !intent.phase.has_ended()
-}
-
 /// Starts an ended intent again, with its data.
 async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let response = client.post_empty(path(id)?.push("restore")).await?;
+    let client = global.client()?;
+    let response = client.post_empty(routes::restore(id)).await?;
     if global.json() {
         return Ok(terminal::print_line(&response.to_string())?);
     }
     let Submitted { id } = read(&response)?;
     terminal::print_line(&id.to_string())?;
-    let Intent { name, .. } = client.read(path(&id.to_string())?).await?;
+    let Intent { name, .. } = client.read(routes::intent(id)).await?;
     for other in named(&client, &name).await?.iter().filter(|other| other.id != id && is_live(other)) {
         terminal::eprint_line(&format!(
             "note: another workload named '{}' is running without the restored data. Commands that use this name act on \

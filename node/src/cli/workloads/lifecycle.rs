@@ -2,29 +2,32 @@
 
 use anyhow::bail;
 use clap::Args;
+use client::{
+    Client, PatientClient,
+    intents::wait_until_stopped,
+    read,
+    routes::{self, Route},
+};
 use daemon::{
-    api::schema::{Condition, Intent, Machine, MoveBody, Pool, ServiceNames, Status, Submitted, retention_notice},
+    api::schema::{Condition, Intent, Machine, MoveBody, Pool, ServiceNames, Submitted, retention_notice},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
 use serde_json::json;
 
 use super::{
-    intents, services,
+    services,
     submit::{
         progress::{Patience, wait_until_running},
         volume_copies,
     },
-    volume::fetch,
+    volume::bring_home,
 };
 use crate::{
-    cli::{
-        Global,
-        cells::Cell as _,
-        client::{Client, complete, patient::PatientClient, response::read},
-        terminal,
-    },
+    cells::Cell as _,
+    cli::{Global, arguments::complete},
     exit::AlreadyReported,
+    terminal,
 };
 
 /// How long `move` waits for the services after the copy: enough to pull a large image.
@@ -78,12 +81,11 @@ pub(crate) struct MoveArgs {
 }
 
 impl Services {
-    async fn send(self, client: &Client, action: &'static str) -> anyhow::Result<IntentId> {
+    async fn send(self, client: &Client, route: fn(String) -> Route<(), ServiceNames>) -> anyhow::Result<IntentId> {
         let body = ServiceNames { services: [self.names, self.workload].concat() };
-        let before: Intent = client.read(intents::path(&self.id)?).await?;
-        let Submitted { id } =
-            read(&client.post(intents::path(&self.id)?.push("services").push(action), &body).await?)?;
-        let after: Intent = client.read(intents::path(&id.to_string())?).await?;
+        let before: Intent = client.read(routes::intent(&self.id)).await?;
+        let Submitted { id } = read(&client.post(route(self.id), &body).await?)?;
+        let after: Intent = client.read(routes::intent(id)).await?;
         let mut all = services::of(client, id).await;
         all.services.retain(|service| after.workloads.iter().any(|workload| workload.workload == service.workload));
         services::print_restarts(&all, &before.stopped, &after.stopped);
@@ -92,54 +94,39 @@ impl Services {
 }
 
 pub(crate) async fn stop(global: &Global, args: StopArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let id = args.services.send(&client, "stop").await?;
+    let client = global.client()?;
+    let id = args.services.send(&client, routes::stop_services).await?;
     let intent = wait_until_stopped(&client, id, args.timeout).await?;
     intent.problem.iter().for_each(|problem| terminal::eprint_line(&format!("note: {}", problem.cell())));
     intent.data_expiry.iter().for_each(|expiry| terminal::eprint_line(&format!("warning: {}", expiry.text.cell())));
-    fetch::bring_home(global, id).await?;
+    bring_home(global, id).await?;
     report(global, &intent)
 }
 
-pub(super) async fn wait_until_stopped(client: &Client, id: IntentId, limit: Span) -> anyhow::Result<Intent> {
-    let timeout = limit.to_std();
-    let mut intent: Intent = client.read(intents::path(&id.to_string())?).await?;
-    let stopped = async {
-        while intent.stopping {
-            intent = read(&intents::wait_for_change(client, id, intent.version.unwrap_or(0), timeout).await?)?;
-        }
-        anyhow::Ok(intent)
-    };
-    let Ok(intent) = tokio::time::timeout(timeout, stopped).await else {
-        bail!("the services are still shutting down after {limit}: run this command again to keep waiting")
-    };
-    intent
-}
-
 pub(crate) async fn start(global: &Global, args: StartArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let id = args.services.send(&client, "start").await?;
+    let client = global.client()?;
+    let id = args.services.send(&client, routes::start_services).await?;
     if args.wait {
         return wait(global, &client, id, args.timeout).await;
     }
-    report(global, &client.read(intents::path(&id.to_string())?).await?)
+    report(global, &client.read(routes::intent(id)).await?)
 }
 
 pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<()> {
-    let mut client = PatientClient::find(global)?;
-    let machines: Vec<Machine> = client.now().read("/v1/machines").await?;
+    let mut client = PatientClient::new(global.client()?);
+    let machines: Vec<Machine> = client.now().read(routes::machines()).await?;
     let mut destinations = machines.iter().filter(|machine| machine.lab == args.to);
     if let Some(period) = destinations.find_map(|machine| machine.keep_data.as_ref()) {
         terminal::eprint_line(&format!("note: {}", retention_notice(&args.to, period).cell()));
     }
     let Submitted { id } =
-        read(&client.now().post(intents::path(&args.id)?.push("move"), &MoveBody { to: args.to.clone() }).await?)?;
+        read(&client.now().post(routes::move_intent(&args.id), &MoveBody { to: args.to.clone() }).await?)?;
     let destination = domain_of_lab(client.now(), &args.to).await?;
     terminal::eprint_line(
         "note: the new provider recreates the containers from their images, so files outside volumes are not moved",
     );
     volume_copies::follow(&mut client, id, Some(args.timeout)).await?;
-    let Intent { name, move_failure, domains, .. } = read(&client.get(intents::path(&id.to_string())?).await?)?;
+    let Intent { name, move_failure, domains, .. } = client.read(routes::intent(id)).await?;
     if let Some(failure) = move_failure {
         bail!("{}: {}", name.cell(), failure.cell());
     }
@@ -161,11 +148,11 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
 
 /// Returns the name of a lab's domain, by which intents know it. That of the user's own lab may differ from its name in a pool.
 async fn domain_of_lab(client: &Client, lab: &str) -> anyhow::Result<String> {
-    let pools: Vec<Pool> = client.read("/v1/pools").await.unwrap_or_default();
+    let pools: Vec<Pool> = client.read(routes::pools()).await.unwrap_or_default();
     if !pools.iter().any(|pool| pool.own_name.as_deref() == Some(lab)) {
         return Ok(lab.to_owned());
     }
-    let status = client.read::<Vec<Status>>("/v1/status").await?.pop();
+    let status = client.read(routes::status()).await?.pop();
     Ok(status.and_then(|status| status.domain.name).unwrap_or_default())
 }
 

@@ -11,17 +11,22 @@ use std::{
 };
 
 use clap::Args;
+use client::{
+    PatientClient,
+    jobs::Selection,
+    read,
+    routes::{self, Route},
+};
 use daemon::{
     api::schema::{ApiError, Intent, LogLine, LogStream, Logs},
     clock::Stopwatch,
 };
 use serde_json::Value;
 
-use super::{intents::path, job, services};
-use crate::cli::{
-    Global,
+use super::{job, services};
+use crate::{
     cells::Cell,
-    client::{Client, api_path::ApiPath, complete, patient::PatientClient, response::read},
+    cli::{Global, arguments::complete},
     terminal,
 };
 
@@ -57,18 +62,18 @@ impl LogsArgs {
 
 /// Prints a workload's log. With `--follow`, runs until the workload ends, which counts as success.
 pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()> {
-    let mut client = PatientClient::find(global)?;
-    let intent: Intent = read(&client.get(path(&args.id)?).await?)?;
+    let mut client = PatientClient::new(global.client()?);
+    let intent: Intent = client.read(routes::intent(&args.id)).await?;
     let is_job = |tasks: &daemon::api::schema::Tasks| {
         tasks.ended && intent.workloads.len() == 1 || tasks.running.len() == intent.workloads.len()
     };
     if args.name().is_none() && intent.tasks.as_ref().is_some_and(is_job) {
-        return job::logs(global, job::Selection::all(intent.id.to_string()), args.follow).await;
+        return job::logs(global, Selection::all(intent.id.to_string()), args.follow).await;
     }
     let mut warns_of_mixture = !global.json();
     // Scripts get the lines as the programs have printed them.
     let shows_services = io::stdout().is_terminal();
-    let services = services::of(&Client::find(global)?, intent.id).await;
+    let services = services::of(&global.client()?, intent.id).await;
     // Stopped services have logs, but aren't listed among the replicas.
     let defined: BTreeSet<_> = services.services.iter().map(|service| &service.workload).collect();
     let replicas = if intent.workloads.is_empty() { defined.len() } else { intent.workloads.len() };
@@ -150,7 +155,7 @@ fn note(text: &str) {
 
 /// Requests the lines of a log.
 struct Source<'a> {
-    client: PatientClient<'a>,
+    client: PatientClient,
     args: &'a LogsArgs,
     /// The chosen workload or replica, or that of the chosen service.
     workload: Option<&'a str>,
@@ -165,7 +170,7 @@ impl Source<'_> {
     async fn lines(&mut self, from: u64, wait: Duration) -> anyhow::Result<Option<Value>> {
         let mut is_waiting = false;
         loop {
-            let request = self.request(from, wait)?;
+            let request = self.request(from, wait);
             let watch = Stopwatch::start();
             let error = match self.client.get(request).await {
                 Ok(response) => {
@@ -186,7 +191,7 @@ impl Source<'_> {
             if !self.expects_lines() {
                 return if self.has_answered { Ok(None) } else { Err(error) };
             }
-            self.intent = read(&self.client.get(path(&self.intent.id.to_string())?).await?)?;
+            self.intent = self.client.read(routes::intent(self.intent.id)).await?;
             if self.expects_lines() && !std::mem::replace(&mut is_waiting, true) {
                 note("the replica has no provider yet, or its provider is unreachable: waiting for its log");
             }
@@ -211,18 +216,16 @@ impl Source<'_> {
 
     /// Returns one line, if the provider still has it and responds.
     async fn line(&mut self, seq: u64) -> Option<LogLine> {
-        let request = self.request(seq, Duration::ZERO).ok()?;
+        let request = self.request(seq, Duration::ZERO);
         let log: Logs = read(&self.client.get(request).await.ok()?).ok()?;
         log.lines.into_iter().find(|line| line.seq == seq)
     }
 
-    fn request(&self, from: u64, wait: Duration) -> Result<ApiPath, ApiError> {
-        let path = path(&self.intent.id.to_string())?.push("logs").with_query("from", &from.to_string())?;
-        let path = path.with_query("waitMs", &wait.as_millis().to_string())?;
-        match self.args.name() {
-            Some(workload) => path.with_query("workload", workload),
-            None => Ok(path),
-        }
+    fn request(&self, from: u64, wait: Duration) -> Route<Logs> {
+        routes::logs(self.intent.id)
+            .with_query("from", from)
+            .with_query("waitMs", wait.as_millis())
+            .with_optional("workload", self.args.name())
     }
 
     /// Returns whether the intent is live, and has the chosen replica or workload.

@@ -1,19 +1,30 @@
 //! Options that describe a workload without a file, for `submit --image` and `job run`.
 
-use std::{collections::BTreeMap, path::PathBuf, str::FromStr};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    str::FromStr,
+};
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
-use compose::env_file::{self, Dialect, Written};
+use client::{
+    local_images::{self, Plan, Sending},
+    logins::Logins,
+};
+use compose::{
+    Build,
+    env_file::{self, Dialect, Written},
+};
 use daemon::text;
-use orchestrator::intent::{Constraints, Port, Protocol};
+use orchestrator::intent::{Constraints, Intent, Port, Protocol};
 use rear_proto::{
     Selector,
     selector::{Bounds, Field, Filter, WordTest},
 };
 use serde::Serialize;
 
-use crate::cli::paths;
+use crate::{cli::paths, terminal::Console};
 
 /// The most bytes of a file with variables.
 const MAX_ENV_FILE: usize = 64 << 10;
@@ -138,5 +149,38 @@ pub(super) fn option_of(path: &str) -> String {
         "ports" => "--port".to_owned(),
         "price" => "--max-price".to_owned(),
         field => format!("--{field}"),
+    }
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct LocalImageArgs {
+    /// Don't send images from this machine; providers must find every image themselves
+    #[arg(long)]
+    no_local_images: bool,
+}
+
+impl LocalImageArgs {
+    pub(crate) fn can_build(self) -> bool {
+        !self.no_local_images && local_images::has_engine()
+    }
+
+    /// Finds the local images of an intent. The paths of archives are relative to `folder`.
+    pub(crate) async fn plan(self, intent: &Intent, builds: &[Build], folder: &Path) -> anyhow::Result<Plan> {
+        let sending = if self.no_local_images { Sending::Forbidden } else { Sending::Allowed };
+        Plan::of(intent, builds, folder, sending, &Console).await
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LoginArgs {
+    /// Send your logins for the images' registries to the providers, whose administrators can read them. By default,
+    /// only this node uses the logins
+    #[arg(long)]
+    with_registry_auth: bool,
+}
+
+impl LoginArgs {
+    pub(crate) const fn parsed(&self) -> Logins {
+        Logins { are_shared: self.with_registry_auth }
     }
 }

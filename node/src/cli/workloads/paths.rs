@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use daemon::api::schema::{ServicePath, ServiceRoute};
+use client::{Client, wait};
+use daemon::{
+    api::schema::{ServicePath, ServiceRoute},
+    clock::Stopwatch,
+};
 use kernel::IntentId;
 
 use super::services;
-use crate::cli::{cells::Cell as _, client::Client, terminal};
+use crate::{cells::Cell as _, terminal};
 
-/// How often, and after which pause, `submit` looks again for a path that avoids this machine. Providers search for three
-/// seconds.
-const LOOKS: u32 = 20;
-const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+/// How long `submit` waits for a path that avoids this machine. Providers search for three seconds.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(4);
 /// The most pairs of services that one line names.
 const MAX_PAIRS: usize = 4;
 
@@ -33,17 +35,17 @@ pub(super) fn describe(paths: &[ServicePath]) -> Vec<String> {
 
 /// Says so if the running services of an intent can only reach each other through this machine.
 pub(super) async fn note_dependence(client: &Client, id: IntentId) {
-    let mut looks = 0;
-    while let Some(pairs) = pairs(&services::of(client, id).await.paths, &ServiceRoute::ThisNode) {
-        looks += 1;
-        if looks == LOOKS {
-            return terminal::eprint_line(&format!(
-                "note: the application depends on this machine: traffic between {pairs} goes through it, because their \
+    let watch = Stopwatch::start();
+    let settled = wait::until(async || {
+        let pairs = pairs(&services::of(client, id).await.paths, &ServiceRoute::ThisNode);
+        Ok((pairs.is_none() || watch.elapsed() >= SEARCH_TIMEOUT).then_some(pairs))
+    });
+    if let Ok(Some(pairs)) = settled.await {
+        terminal::eprint_line(&format!(
+            "note: the application depends on this machine: traffic between {pairs} goes through it, because their \
                  providers aren't partners or can't reach each other; `--where LAB` keeps all \
                  services at one lab"
-            ));
-        }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        ));
     }
 }
 

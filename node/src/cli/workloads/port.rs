@@ -3,14 +3,17 @@
 use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
+use client::{
+    read,
+    routes::{self, Route},
+};
 use daemon::api::schema::{IntentServices, PortBody, PublishedPort};
 use orchestrator::intent::label;
 
-use super::{intents, services};
-use crate::cli::{
-    Global,
+use super::services;
+use crate::{
     cells::Cell as _,
-    client::{Client, complete, response::read},
+    cli::{Global, arguments::complete},
     terminal,
 };
 
@@ -55,14 +58,13 @@ pub(crate) struct PortArgs {
 pub(crate) async fn port(global: &Global, command: PortCommand) -> anyhow::Result<()> {
     match command {
         PortCommand::List { id, service } => list(global, &id, service.as_deref()).await,
-        PortCommand::Open { port, address } => change(global, "open", port, address).await,
-        PortCommand::Close(port) => change(global, "close", port, None).await,
+        PortCommand::Open { port, address } => change(global, routes::open_port(&port.id), port, address).await,
+        PortCommand::Close(port) => change(global, routes::close_port(&port.id), port, None).await,
     }
 }
 
 async fn list(global: &Global, id: &str, service: Option<&str>) -> anyhow::Result<()> {
-    let IntentServices { services, mut ports, .. } =
-        Client::find(global)?.read(intents::path(id)?.push("services")).await?;
+    let IntentServices { services, mut ports, .. } = global.client()?.read(routes::services(id)).await?;
     if let Some(name) = service {
         let known: Vec<_> = services.iter().map(|service| service.name.cell()).collect();
         anyhow::ensure!(
@@ -85,12 +87,17 @@ async fn list(global: &Global, id: &str, service: Option<&str>) -> anyhow::Resul
     Ok(())
 }
 
-async fn change(global: &Global, call: &'static str, args: PortArgs, address: Option<IpAddr>) -> anyhow::Result<()> {
-    let PortArgs { id, mut service, port } = args;
+async fn change(
+    global: &Global,
+    route: Route<(), PortBody>,
+    args: PortArgs,
+    address: Option<IpAddr>,
+) -> anyhow::Result<()> {
+    let PortArgs { mut service, port, .. } = args;
     let is_number = |word: &mut String| word.split('/').next().is_some_and(|number| number.parse::<u16>().is_ok());
     let port = port.or_else(|| service.take_if(is_number));
-    let path = intents::path(&id)?.push("ports").push(call);
-    let response = Client::find(global)?.post(path, &PortBody { service, port, address }).await?;
+
+    let response = global.client()?.post(route, &PortBody { service, port, address }).await?;
     if global.json() {
         return terminal::print_json(&response);
     }

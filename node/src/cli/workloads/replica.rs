@@ -2,13 +2,13 @@
 
 use anyhow::Context as _;
 use clap::Args;
+use client::{
+    Client,
+    routes::{self, Route},
+};
 use daemon::api::schema::Intent;
 
-use super::intents;
-use crate::cli::{
-    client::{Client, api_path::ApiPath, complete},
-    exit::WrongUsage,
-};
+use crate::{cli::arguments::complete, exit::WrongUsage};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ReplicaArgs {
@@ -21,8 +21,13 @@ pub(crate) struct ReplicaArgs {
 }
 
 impl ReplicaArgs {
-    /// Returns the path of a call for `NAME`, or for the replica that runs the task `NAME/TASK`.
-    pub(super) async fn path(&self, client: &Client, name: &str, call: &'static str) -> anyhow::Result<ApiPath> {
+    /// Returns the route of a call for `NAME`, or for the replica that runs the task `NAME/TASK`.
+    pub(super) async fn route<'a>(
+        &self,
+        client: &Client,
+        name: &'a str,
+        call: fn(&'a str) -> Route,
+    ) -> anyhow::Result<Route> {
         let (name, workload) = match name.split_once('/') {
             None => (name, self.workload.clone()),
             Some(_) if self.workload.is_some() => {
@@ -30,13 +35,7 @@ impl ReplicaArgs {
             }
             Some((name, task)) => (name, Some(replica_of_task(client, name, task).await?)),
         };
-        let mut path = intents::path(name)?.push(call);
-        for (field, value) in [("workload", &workload), ("container", &self.container)] {
-            if let Some(value) = value {
-                path = path.with_query(field, value)?;
-            }
-        }
-        Ok(path)
+        Ok(call(name).with_optional("workload", workload).with_optional("container", self.container.as_ref()))
     }
 }
 
@@ -44,7 +43,7 @@ async fn replica_of_task(client: &Client, name: &str, task: &str) -> anyhow::Res
     let task: u32 = task.parse().map_err(|_| {
         WrongUsage(format!("'{task}' is not a task number: write the job's name and a number, such as NAME/17"))
     })?;
-    let intent: Intent = client.read(intents::path(name)?).await?;
+    let intent: Intent = client.read(routes::intent(name)).await?;
     let tasks = intent.tasks.with_context(|| format!("{name} has no tasks"))?;
     let running = tasks.running.into_iter().find(|running| running.task == task);
     Ok(running.with_context(|| format!("task {task} of {name} isn't running"))?.workload)

@@ -1,13 +1,13 @@
 //! `tombolo restart`: stops running workloads, and starts them again in their places.
 
 use clap::Args;
+use client::{read, routes};
 use daemon::api::schema::Restarted;
 
 use super::replica::ReplicaArgs;
-use crate::cli::{
-    Global,
+use crate::{
     cells::Cell as _,
-    client::{Client, complete, response::read},
+    cli::{Global, arguments::complete},
     terminal,
 };
 
@@ -25,10 +25,10 @@ pub(crate) struct RestartArgs {
 }
 
 pub(crate) async fn restart(global: &Global, RestartArgs { id, service, workload }: RestartArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let workload = workload.or(service);
     let text = format!("restarting {}{id}", workload.as_ref().map(|name| format!("{name} of ")).unwrap_or_default());
-    let path = ReplicaArgs { workload, container: None }.path(&client, &id, "restart").await?;
+    let path = ReplicaArgs { workload, container: None }.route(&client, &id, routes::restart).await?;
     let response = client.post_empty(path).await?;
     if let Restarted { note: Some(note), .. } = read(&response)? {
         terminal::eprint_line(&format!("note: {}", note.cell()));

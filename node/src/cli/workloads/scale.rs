@@ -3,22 +3,20 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use client::{read, routes};
 use daemon::api::schema::{Intent, ScaleBody};
 use kernel::Span;
 use serde_json::json;
 
 use super::{
-    intents, services,
+    services,
     submit::progress::{Patience, wait_until_running},
 };
 use crate::{
-    cli::{
-        Global,
-        cells::Cell as _,
-        client::{Client, complete, response::read},
-        terminal,
-    },
+    cells::Cell as _,
+    cli::{Global, arguments::complete},
     exit::{AlreadyReported, WrongUsage},
+    terminal,
 };
 
 #[derive(Debug, Args)]
@@ -47,18 +45,18 @@ fn parse_count(text: &str) -> Result<Count, String> {
 }
 
 pub(crate) async fn scale(global: &Global, args: ScaleArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let Intent { id, .. } = client.read(intents::path(&args.id)?).await?;
-    let path = || intents::path(&id.to_string()).map(|path| path.push("scale"));
-    let before: ScaleBody = client.read(path()?).await?;
+    let client = global.client()?;
+    let Intent { id, .. } = client.read(routes::intent(&args.id)).await?;
+
+    let before: ScaleBody = client.read(routes::scale(id)).await?;
     let wanted = ScaleBody { replicas: by_workload(args.replicas, &before.replicas)? };
-    let after: ScaleBody = read(&client.post(path()?, &wanted).await?)?;
+    let after: ScaleBody = read(&client.post(routes::scale(id), &wanted).await?)?;
     if !global.json() {
         let services = services::of(&client, id).await;
         for (name, number) in &wanted.replicas {
             let workload = services::workload_of(&services, name);
             let names = services::sharing(&services, workload).unwrap_or_else(|| name.cell());
-            let replicas = crate::cli::cells::count((*number).into(), "replica");
+            let replicas = crate::cells::count((*number).into(), "replica");
             let was = before.replicas.get(workload).filter(|was| *was != number);
             let was = was.map_or_else(|| "as before".to_owned(), |was| format!("before: {was}"));
             terminal::print_line(&format!("{names}: {replicas} ({was})"))?;

@@ -2,22 +2,16 @@
 
 use std::net::SocketAddr;
 
+use client::{Client, routes};
 use daemon::api::schema::{IntentServices, PublishedPort, Workload};
 use kernel::IntentId;
 use orchestrator::intent::{current_name, label};
 
-use crate::cli::{
-    cells::Cell as _,
-    client::{Client, api_path::ApiPath},
-    terminal,
-};
+use crate::{cells::Cell as _, terminal};
 
 /// Returns the services of an intent; none if they can't be read, which doesn't fail the command.
 pub(super) async fn of(client: &Client, id: IntentId) -> IntentServices {
-    let Ok(path) = ApiPath::from("/v1/intents").push_name("ID", &id.to_string()) else {
-        return IntentServices::default();
-    };
-    client.read(path.push("services")).await.unwrap_or_default()
+    client.read(routes::services(id)).await.unwrap_or_default()
 }
 
 /// Returns the workload of a service. Any other name stays as it is.

@@ -18,8 +18,15 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueHint};
+use client::{
+    Client, PatientClient,
+    intents::{Submission, delete_data, is_taken},
+    jobs::packing::upload_for_document,
+    read, routes,
+    volumes::fetch,
+};
 use daemon::{
-    api::schema::{ApiError, ApplicationBody, Applied, Created, SubmitBody},
+    api::schema::{Applied, Created},
     clock::Stopwatch,
     data_dir::home,
     documents::{self, Described, Origin, Source},
@@ -27,9 +34,8 @@ use daemon::{
 };
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
-use orchestrator::intent::{Component, DEFAULT_WAIT, Image, Intent, full_name};
-use rear_proto::{Code, user::UserName};
-use serde_json::Value;
+use orchestrator::intent::{Component, DEFAULT_WAIT, Image, Intent};
+use rear_proto::user::UserName;
 
 use self::{
     compose::ComposeArgs,
@@ -37,18 +43,15 @@ use self::{
     progress::{Patience, Queued, wait_until_running},
 };
 use super::{
-    intents, job, services,
-    volume::{backup, fetch},
+    intents,
+    options::{LocalImageArgs, LoginArgs},
+    services,
+    volume::bring_home,
 };
-use crate::cli::{
-    Global,
+use crate::{
     cells::Cell,
-    client::{Client, api_path::ApiPath, patient::PatientClient, response::read},
+    cli::Global,
     exit::AlreadyReported,
-    library::{
-        local_images::{LocalImageArgs, Plan, Replaces},
-        logins::LoginArgs,
-    },
     terminal::{self, DIM},
 };
 
@@ -117,17 +120,13 @@ impl SubmitArgs {
         self.image.container(self.name.as_deref(), args.collect(), self.compose.allowed()?)
     }
 
-    /// Adds `--delete-data` to a call of the API.
-    fn call(&self, path: ApiPath) -> anyhow::Result<ApiPath> {
-        Ok(if self.delete_data { path.with_query("deleteData", "true")? } else { path })
-    }
-
-    fn replaces(&self, origin: &Origin) -> Replaces {
-        match origin {
-            _ if self.contract.is_some() || self.user.is_some() => Replaces::Nothing,
-            Origin::Application { names } => names.clone().map_or(Replaces::SameName, Replaces::OneOf),
-            Origin::Intent | Origin::Job { .. } if self.replace || self.delete_data => Replaces::SameName,
-            Origin::Intent | Origin::Job { .. } => Replaces::Nothing,
+    fn submission(&self) -> Submission {
+        Submission {
+            replaces: self.replace,
+            deletes_data: self.delete_data,
+            backup: self.from_backup,
+            user: self.user,
+            contract: self.contract.clone(),
         }
     }
 
@@ -199,7 +198,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     let folder = files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
     let mut images = Vec::new();
     for Described { intent, sent, .. } in &intents {
-        images.push(Plan::of(intent, &sent.builds, folder, args.local).await?);
+        images.push(args.local.plan(intent, &sent.builds, folder).await?);
     }
     let mut mounts = Vec::new();
     for Described { sent, .. } in &mut intents {
@@ -217,7 +216,8 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     }
     intents.iter().try_for_each(|described| fetch::check_paths(&described.sent.writable))?;
     crate::cli::process::background::start_for_person(global).await?;
-    let client = Client::find(global)?;
+    let client = global.client()?;
+    let submission = args.submission();
     if args.image.image.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
         refuse_taken_names(&client, &intents).await?;
     }
@@ -238,8 +238,8 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
     }
     for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
-        images.apply(&client, intent, args.replaces(origin)).await?;
-        args.logins.attach(&client, intent).await;
+        images.apply(&client, intent, submission.replaces(origin)).await?;
+        args.logins.parsed().attach(&client, intent).await;
     }
     for (Described { intent, sent, .. }, mounts) in intents.iter_mut().zip(mounts) {
         for mut mount in mounts {
@@ -250,12 +250,12 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
     }
     for bytes in components.into_values() {
-        client.upload("/v1/modules", bytes).await?;
+        client.upload(routes::modules(), bytes).await?;
     }
     for Described { intent, origin, .. } in &mut intents {
         if let Origin::Job { source, files: named } = origin {
             let base = files.get(*source).and_then(|file| file.parent()).unwrap_or(Path::new("."));
-            job::upload_for_document(&client, intent, base, named).await?;
+            upload_for_document(&client, intent, base, named).await?;
         }
     }
     for Described { bundles, notes, sent, .. } in &intents {
@@ -264,36 +264,17 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             terminal::eprint_line(&format!("note: {}", note.to_string().cell()));
         }
         for bytes in bundles {
-            client.upload("/v1/bundles", bytes.clone()).await?;
+            client.upload(routes::bundles(), bytes.clone()).await?;
         }
     }
     let mut ids = Vec::new();
     for Described { intent, origin, sent, .. } in &intents {
-        let value = serde_json::to_value(intent)?;
-        let response = match (origin, &args.contract) {
-            _ if let Some(number) = args.from_backup => {
-                client
-                    .post(
-                        backup::path_of(&full_name(&intent.name, args.user), number)?,
-                        &SubmitBody { intent: value, contract: None },
-                    )
-                    .await?
-            }
-            (Origin::Application { names }, None) => {
-                let body = ApplicationBody { intent: value, names: names.clone() };
-                let response = client.post(args.call("/v1/applications".into())?, &body).await?;
-                let Applied { id, name, outcome, .. } = read(&response)?;
-                terminal::eprint_line(&format!("workload {} {}", name.cell(), outcome.cell()));
-                services::print_warnings(&services::of(&client, id).await.ports);
-                response
-            }
-            (Origin::Intent | Origin::Job { .. }, None) if args.replace || args.delete_data => {
-                replace(&client, args, &intent.name, value).await?
-            }
-            (Origin::Intent | Origin::Job { .. } | Origin::Application { .. }, contract) => {
-                client.post("/v1/intents", &SubmitBody { intent: value, contract: contract.clone() }).await?
-            }
-        };
+        let response = submission.send(&client, intent, origin).await?;
+        if matches!(origin, Origin::Application { .. }) && args.contract.is_none() && args.from_backup.is_none() {
+            let Applied { id, name, outcome, .. } = read(&response)?;
+            terminal::eprint_line(&format!("workload {} {}", name.cell(), outcome.cell()));
+            services::print_warnings(&services::of(&client, id).await.ports);
+        }
         let Created { id, notes, .. } = read(&response)?;
         notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
         fetch::remember(id, sent.writable.clone())?;
@@ -320,7 +301,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
         return Ok(());
     }
-    let mut client = PatientClient::find(global)?;
+    let mut client = PatientClient::new(global.client()?);
     let mut failed = false;
     let watch = Stopwatch::start();
     for (id, Described { intent, sent, .. }) in ids.iter().zip(&intents) {
@@ -332,7 +313,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             failed = true;
         }
         if !sent.writable.is_empty() {
-            fetch::bring_home(global, *id).await?;
+            bring_home(global, *id).await?;
         }
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
@@ -341,7 +322,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
 /// Refuses an intent if a live one has its name. Two images of the same name may be two versions or two uses.
 async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::Result<()> {
     for Described { intent, .. } in intents {
-        if intents::named(client, &intent.name).await?.iter().any(intents::is_live) {
+        if is_taken(client, &intent.name).await? {
             let name = intent.name.cell();
             bail!(
                 "the workload '{name}' already exists: pass `--replace` to update it, or `--name NAME` to run a second \
@@ -369,24 +350,6 @@ async fn confirm_empty_start(client: &Client, name: &str) -> anyhow::Result<()> 
         );
     }
     Ok(())
-}
-
-/// Changes the live intent of this name, the newest one of several, or submits a new one.
-async fn replace(client: &Client, args: &SubmitArgs, name: &str, intent: Value) -> anyhow::Result<Value> {
-    let body = SubmitBody { intent, contract: None };
-    if intents::named(client, name).await?.iter().any(intents::is_live) {
-        client.put(args.call(intents::path(name)?)?, &body).await
-    } else {
-        client.post(args.call("/v1/intents".into())?, &body).await
-    }
-}
-
-/// Deletes the data for which workloads of an intent wait, if any does.
-async fn delete_data(client: &Client, id: IntentId) -> anyhow::Result<()> {
-    match client.delete(intents::path(&id.to_string())?.push("data")).await {
-        Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => Ok(()),
-        deleted => deleted.map(drop),
-    }
 }
 
 /// Prints notes about a submitted intent, and about others of its name: live ones, and the data of earlier ones, which it doesn't get.

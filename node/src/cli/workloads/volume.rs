@@ -1,36 +1,31 @@
 //! `tombolo volume`: its subcommands, and the ones that copy no data.
 
-pub(crate) mod backup;
-pub(crate) mod export;
-pub(crate) mod fetch;
-mod import;
-pub(crate) mod meter;
-mod output;
-pub(crate) mod remote;
-mod select;
-mod staging;
+mod backups;
+mod copies;
 
 use std::io::{self, IsTerminal as _};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use clap::{Args, Subcommand};
+use client::{
+    Client, routes,
+    volumes::{fetch::Mounts, meter::waiting, remote::Patience, select},
+};
 use daemon::api::schema::{HostedVolume, ResizeBody, Volume, VolumeState};
-use kernel::Quantity;
-use serde_json::json;
+use futures::{FutureExt as _, future::LocalBoxFuture};
+use kernel::{IntentId, Quantity, Span};
+use serde_json::{Value, json};
 
 use crate::{
     cells::{self, Cell as _},
     cli::{
         Global, TableArgs,
-        arguments::amounts,
-        client::{Client, complete},
-        exit::WrongUsage,
+        arguments::{amounts, complete},
         output::tables,
-        terminal,
     },
+    exit::WrongUsage,
+    signals, terminal,
 };
-use meter::{report, waiting};
-use remote::Patience;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -73,26 +68,26 @@ enum VolumeCommand {
     /// Fetch what containers have written to mounted folders and files
     ///
     /// `stop`, `wait` and `delete` do this too. Running services are paused for a moment, so that the copy is consistent.
-    Fetch(fetch::FetchArgs),
+    Fetch(copies::FetchArgs),
     /// Save a volume as a tar archive
     ///
     /// Running services are paused for a moment, so that the copy is consistent. If an export to a file is interrupted,
     /// repeat the command to resume it.
-    Export(export::ExportArgs),
+    Export(copies::ExportArgs),
     /// Fill a volume from a tar archive or a folder
     ///
     /// The services that use it must be stopped. If the import is interrupted, repeat the command to resume it.
-    Import(import::ImportArgs),
+    Import(copies::ImportArgs),
     /// Back up a workload's volumes to this node, once or on a schedule
-    Backup(backup::BackupArgs),
+    Backup(backups::BackupArgs),
     /// List the backups of volumes
     Backups,
     /// Restore volumes from a backup
     ///
     /// The services that use them must be stopped.
-    Restore(import::RestoreArgs),
+    Restore(copies::RestoreArgs),
     /// Delete backups of a workload
-    DeleteBackup(backup::DeleteArgs),
+    DeleteBackup(backups::DeleteArgs),
 }
 
 #[derive(Debug, Args)]
@@ -113,25 +108,38 @@ struct DeleteArgs {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    patience: Patience,
+    patience: PatienceArgs,
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+struct PatienceArgs {
+    /// How long to keep retrying while the provider or this node is unreachable
+    #[arg(long, value_name = "SPAN", default_value = "5m")]
+    timeout: Span,
+}
+
+impl PatienceArgs {
+    const fn parsed(self) -> Patience {
+        Patience { timeout: self.timeout }
+    }
 }
 
 pub(crate) async fn volume(global: &Global, args: VolumeArgs) -> anyhow::Result<()> {
     match args.command.unwrap_or(VolumeCommand::List { application: None, list: args.list }) {
         VolumeCommand::List { application: Some(name), list } => {
-            let intent = Client::find(global)?.get(super::intents::path(&name)?).await?;
+            let intent = global.client()?.get(routes::intent(&name)).await?;
             tables::show_some(global, &tables::VOLUMES, &list.table, |row| row["intent"] == intent["id"]).await
         }
         VolumeCommand::List { application: None, list: args } => list(global, &args).await,
         VolumeCommand::Resize { volume, size } => resize(global, &volume, size).await,
         VolumeCommand::Delete(args) => delete(global, &args).await,
-        VolumeCommand::Fetch(args) => remote::interruptible(fetch::fetch(global, args)).await,
-        VolumeCommand::Export(args) => remote::interruptible(export::export(global, args)).await,
-        VolumeCommand::Import(args) => remote::interruptible(import::import(global, args)).await,
-        VolumeCommand::Backup(args) => backup::back_up(global, &args).await,
-        VolumeCommand::Backups => backup::list(global).await,
-        VolumeCommand::Restore(args) => remote::interruptible(import::restore(global, args)).await,
-        VolumeCommand::DeleteBackup(args) => backup::delete(global, &args).await,
+        VolumeCommand::Fetch(args) => interruptible(copies::fetch(global, args)).await,
+        VolumeCommand::Export(args) => interruptible(copies::export(global, args)).await,
+        VolumeCommand::Import(args) => interruptible(copies::import(global, args)).await,
+        VolumeCommand::Backup(args) => backups::back_up(global, &args).await,
+        VolumeCommand::Backups => backups::list(global).await,
+        VolumeCommand::Restore(args) => interruptible(copies::restore(global, args)).await,
+        VolumeCommand::DeleteBackup(args) => backups::delete(global, &args).await,
     }
 }
 
@@ -143,7 +151,7 @@ async fn list(global: &Global, ListArgs { hosted, table }: &ListArgs) -> anyhow:
     if global.json() || table.state.is_some() || table.limit.is_some() {
         return Ok(());
     }
-    let mut hosted: Vec<HostedVolume> = Client::find(global)?.read("/v1/hosted/volumes").await?;
+    let mut hosted: Vec<HostedVolume> = global.client()?.read(routes::hosted_volumes()).await?;
     hosted.retain(|volume| volume.customer.is_some());
     if !hosted.is_empty() {
         terminal::print_line("\nstored here for others:")?;
@@ -159,10 +167,10 @@ fn parse_size(text: &str) -> anyhow::Result<Quantity> {
 }
 
 async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let volume = select::one(&select::all(&client).await?, name)?;
     let body = ResizeBody { size };
-    let resizing = waiting("asking the provider", client.put(select::path(&volume)?.push("size"), &body));
+    let resizing = waiting(&client, "asking the provider", client.put(routes::volume_size(&volume.id), &body));
     resizing.await.with_context(|| format!("cannot resize {}", volume.name))?;
     let bytes = size.to_units();
     let restarts = volume.state == VolumeState::InUse && volume.size_bytes != Some(bytes);
@@ -180,7 +188,8 @@ async fn resize(global: &Global, name: &str, size: Quantity) -> anyhow::Result<(
 }
 
 async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
-    let all = select::all(&Client::find(global)?).await?;
+    let client = global.client()?;
+    let all = select::all(&client).await?;
     // A mistake in one name must not leave the others deleted.
     let mut volumes = Vec::new();
     for name in &args.volumes {
@@ -191,8 +200,8 @@ async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
     }
     ensure!(args.yes || !io::stdin().is_terminal() || is_confirmed(&volumes)?, "nothing was deleted");
     for volume in volumes {
-        let attempt = async |client: &Client, _: &_| client.delete(select::path(&volume)?).await;
-        let deleted = args.patience.retry(global, &format!("deleting {}", volume.name), attempt).await;
+        let attempt = async |client: &Client, _: &_| client.delete(routes::volume(&volume.id)).await;
+        let deleted = args.patience.parsed().retry(&client, &format!("deleting {}", volume.name), attempt).await;
         deleted.with_context(|| format!("cannot delete {}", volume.name))?;
         report(global, &json!({ "volume": volume.name }), &format!("deleted {}", volume.name))?;
     }
@@ -202,4 +211,33 @@ async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
 fn is_confirmed(volumes: &[Volume]) -> io::Result<bool> {
     let names: Vec<_> = volumes.iter().map(|volume| volume.name.cell()).collect();
     terminal::confirm(&format!("Delete all data in {}? This can't be undone.", names.join(", ")))
+}
+
+/// Brings home the mounts of a workload's services that no longer run.
+pub(super) async fn bring_home(global: &Global, id: IntentId) -> anyhow::Result<()> {
+    let client = global.client()?;
+    match Mounts::ended(&client, id).await? {
+        Some(mounts) => interruptible(mounts.fetch(&client, Patience::FOR_RESTART)).await,
+        None => Ok(()),
+    }
+}
+
+/// Ends a command with an error at Ctrl-C, so that it removes its temporary files.
+pub(crate) fn interruptible<'a>(
+    command: impl Future<Output = anyhow::Result<()>> + 'a,
+) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    let command = Box::pin(command);
+    async move {
+        let signal = signals::termination()?;
+        tokio::select! {
+            result = command => result,
+            _ = signal => Err(anyhow!("interrupted before the copy was complete: repeat the command to finish it")),
+        }
+    }
+    .boxed_local()
+}
+
+/// Prints the result of a command.
+fn report(global: &Global, json: &Value, text: &str) -> anyhow::Result<()> {
+    Ok(terminal::print_line(&if global.json() { json.to_string() } else { text.cell() })?)
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use client::{PatientClient, intents::next_change, names, read, routes};
 use daemon::{
     api::schema::{Intent, Phase},
     clock::Stopwatch,
@@ -10,18 +11,13 @@ use daemon::{
 use kernel::Span;
 use tokio::time::timeout;
 
-use super::{intents, volume::fetch};
-use crate::cli::{
-    Global,
+use super::{intents, volume::bring_home};
+use crate::{
     cells::Cell,
-    client::{complete, patient::PatientClient, response::read},
+    cli::{Global, arguments::complete},
     exit::{AlreadyReported, JobFailed},
-    names,
     terminal::{self, BAD, GOOD},
 };
-
-/// The longest time for which the daemon delays a response.
-const LONG_POLL: Duration = Duration::from_secs(20);
 
 /// How much later than demanded a response may come.
 const MARGIN: Duration = Duration::from_secs(2);
@@ -38,16 +34,14 @@ pub(crate) struct WaitArgs {
 
 /// Waits until an intent has ended. If a job has failed, the command ends with the job's exit code.
 pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> {
-    let mut client = PatientClient::find(global)?;
+    let mut client = PatientClient::new(global.client()?);
     let watch = Stopwatch::start();
     // The name may mean another intent later.
-    let Intent { id, .. } = read(&client.get(intents::path(&args.id)?).await?)?;
+    let Intent { id, .. } = client.read(routes::intent(&args.id)).await?;
     let mut after = 0;
     loop {
-        let remaining = args.timeout.map_or(LONG_POLL, |timeout| timeout.to_std().saturating_sub(watch.elapsed()));
-        let poll = remaining.min(LONG_POLL).as_millis().to_string();
-        let path =
-            intents::path(&id.to_string())?.with_query("after", &after.to_string())?.with_query("waitMs", &poll)?;
+        let remaining = args.timeout.map_or(Duration::MAX, |timeout| timeout.to_std().saturating_sub(watch.elapsed()));
+        let path = next_change(id, after, remaining);
         let response = match args.timeout {
             None => client.get(path).await?,
             Some(limit) => timeout(remaining + MARGIN, client.get(path))
@@ -58,7 +52,7 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
         after = intent.version.unwrap_or(0);
         let has_ended = !intents::is_live(&intent);
         if has_ended {
-            fetch::bring_home(global, id).await?;
+            bring_home(global, id).await?;
         }
         if has_ended && global.json() {
             terminal::print_line(&response.to_string())?;
@@ -73,7 +67,7 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
             };
         }
         if has_ended {
-            if crate::cli::cells::is_stopped_job(&intent) {
+            if crate::cells::is_stopped_job(&intent) {
                 terminal::eprint_line(&format!("tombolo: {name} was stopped"));
             } else {
                 let reason = intent.reason.as_ref().map(|reason| format!(": {}", names::in_text(&reason.cell())));

@@ -1,58 +1,17 @@
-//! The end of following a job: the last notes, and the exit code.
+//! The end of following a job: the last notes, and its removal.
 
 use anyhow::Context as _;
 use daemon::api::schema::Results;
 
-use super::{Follower, results_path};
-use crate::cli::{
-    cells::{count, full_name, size},
-    client::response::read,
-    exit::JobFailed,
-    output::job_state,
-    workloads::job::{progress, stored},
+use super::{Follower, View};
+use crate::{
+    jobs::stored,
+    routes,
+    text::{count, full_name, size},
 };
 
-impl Follower<'_> {
-    /// Prints the state of the job, removes it if the user has asked for that, and returns its exit code.
-    pub(super) async fn conclude(&mut self) -> anyhow::Result<()> {
-        self.progress.clear();
-        self.note_files();
-        if self.plan.has_summary {
-            self.note_cost();
-        }
-        self.ensure_complete()?;
-        if !self.plan.has_summary {
-            return Ok(());
-        }
-        let tasks = self.tasks();
-        let is_removed = self.plan.removes && self.remove().await?;
-        if is_removed && tasks.is_shell && tasks.stopped {
-            self.progress.note(&self.job, "stopped; its changed files have come back");
-            return Ok(());
-        }
-        // A single program speaks for itself.
-        let has_exited = tasks.count == 1
-            && (tasks.succeeded == 1 || tasks.failures.iter().any(|failure| failure.failure.exit_code.is_some()));
-        if is_removed && tasks.count > 1 && tasks.failed > 0 {
-            // The usual summary would suggest a retry.
-            self.progress.note(&self.job, &format!("{} succeeded, {} failed", tasks.succeeded, tasks.failed));
-        } else if !has_exited || !self.plan.prints {
-            self.progress.note(&self.job, &job_state::state(&self.job));
-        }
-        match progress::exit_code(&tasks) {
-            code @ 1.. if self.plan.waits => Err(JobFailed(code).into()),
-            _ => Ok(()),
-        }
-    }
-
-    pub(super) fn note_cost(&mut self) {
-        self.progress.show_prices(&self.job);
-        if let Some(cost) = progress::cost(&self.tasks()) {
-            self.progress.note(&self.job, &cost);
-        }
-    }
-
-    pub(super) fn note_files(&mut self) {
+impl<V: View> Follower<V> {
+    pub fn note_files(&mut self) {
         let has_all = self.tasks().ended && self.plan.selection.ranges.is_empty() && self.ensure_complete().is_ok();
         let notes = match (&self.unpacker.writer, self.unpacker.unfetched) {
             (Some(writer), _) if writer.table.is_empty() && !self.plan.waits && self.unreadable.is_empty() => {
@@ -69,11 +28,11 @@ impl Follower<'_> {
                 )]
             }
         };
-        notes.iter().for_each(|note| self.progress.note(&self.job, note));
+        notes.iter().for_each(|note| self.view.note(&self.job, note));
     }
 
     /// Fails unless the result of every selected task that has ended was delivered.
-    pub(super) fn ensure_complete(&self) -> anyhow::Result<()> {
+    pub fn ensure_complete(&self) -> anyhow::Result<()> {
         let name = full_name(&self.job);
         stored::ensure_complete(&name, &self.missing)?;
         let absent = self.unreadable.len() + self.expected.saturating_sub(self.succeeded.len());
@@ -88,7 +47,8 @@ impl Follower<'_> {
     /// Returns whether the latest result has all that a checkpoint could have. That of a later run that was lost or couldn't start
     /// doesn't.
     async fn supersedes_checkpoint(&mut self) -> anyhow::Result<bool> {
-        let Results { results, more, .. } = read(&self.client.get(results_path(&self.job.id.to_string(), 0)?).await?)?;
+        let Results { results, more, .. } =
+            self.client.read(routes::results(self.job.id).with_query("after", 0)).await?;
         let Some((last, earlier)) = results.split_last().filter(|_| !more) else { return Ok(false) };
         let has_exited = last.failure.as_ref().is_none_or(|failure| failure.exit_code.is_some());
         // A run whose worker was killed has lost its output along with its files.
@@ -96,10 +56,10 @@ impl Follower<'_> {
     }
 
     /// Deletes the job, unless that would lose something. Returns whether it has.
-    async fn remove(&mut self) -> anyhow::Result<bool> {
+    pub async fn remove(&mut self) -> anyhow::Result<bool> {
         let tasks = self.tasks();
         let name = full_name(&self.job);
-        let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
+        let stored = stored::parse(self.client.get(stored::route(self.job.id, None)).await)?;
         // Nobody resumes a shell whose files have been written.
         let reason = if tasks.succeeded + tasks.failed < tasks.count && !tasks.is_shell {
             "it has unfinished tasks"
@@ -116,13 +76,12 @@ impl Follower<'_> {
         } else if !stored.checkpoints.is_empty() && !self.supersedes_checkpoint().await? {
             &format!("its checkpoint may have more files, which `tombolo job fetch {name} --checkpoint` downloads")
         } else {
-            let deleted = self.client.now().delete(self.path()?).await;
+            let deleted = self.client.now().delete(routes::intent(self.job.id)).await;
             return deleted
                 .map(|_| true)
                 .with_context(|| format!("wrote the results of {name}, but cannot remove the job"));
         };
-        self.progress
-            .note(&self.job, &format!("not removed, because {reason}; run `tombolo delete {name}` to remove it"));
+        self.view.note(&self.job, &format!("not removed, because {reason}; run `tombolo delete {name}` to remove it"));
         Ok(false)
     }
 }

@@ -27,7 +27,7 @@ use worker::{
 };
 
 use super::{tests::Fetch, *};
-use crate::cli::workloads::job::input::Sources;
+use crate::{events::Silent, jobs::input::Sources};
 
 const CASES: u64 = 16;
 /// Times before this one were set on purpose. Later ones are those of the run itself.
@@ -183,7 +183,8 @@ fn compare(seed: u64) {
     let count = random.random_range(1..=4);
     let values: Vec<String> = (0..count).map(|_| (0..3).map(|_| *VALUES.choose(random).unwrap()).collect()).collect();
 
-    let listing = Sources { paths: vec![at("project")], follow_links: false }.list(&at(""), &[]).unwrap().unwrap();
+    let listing =
+        Sources { paths: vec![at("project")], follow_links: false }.list(&at(""), &[], &Silent).unwrap().unwrap();
     fs::create_dir(at("input")).unwrap();
     for (number, files) in listing.files.chunks(random.random_range(3..30)).enumerate() {
         let archive = File::create(at(&format!("input/{number:03}.tar"))).unwrap();

@@ -16,9 +16,12 @@ use orchestrator::intent::Out;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 
 use super::{fidelity::run_slot, *};
-use crate::cli::workloads::job::{
-    input::Sources,
-    unpacking::{Unpacker, Uses},
+use crate::{
+    events::Silent,
+    jobs::{
+        input::Sources,
+        unpacking::{Unpacker, Uses},
+    },
 };
 
 const CASES: u64 = 64;
@@ -198,7 +201,7 @@ fn check(seed: u64) -> bool {
     let rules = fs::read_to_string(project.join(".tomboloignore")).unwrap();
     let case = format!("seed {seed}, --out {text}, {count} tasks, follows links: {follow_links}\n{rules}{script}");
 
-    let listed = Sources { paths: vec![project.clone()], follow_links }.list(&project, &[]);
+    let listed = Sources { paths: vec![project.clone()], follow_links }.list(&project, &[], &Silent);
     assert_eq!(listed.is_ok(), sent.is_some(), "{listed:?}\n{case}");
     let (Ok(Some(listing)), Some(sent)) = (listed, sent) else { return false };
     fs::create_dir(at("input")).unwrap();
@@ -235,7 +238,7 @@ fn check(seed: u64) -> bool {
         assert_eq!(stdout_of(&archive), seen, "the task saw other files than a local run: {case}");
         let result = TaskResult { task, ..TaskResult::default() };
         unpacker.writer.as_mut().unwrap().begin().unwrap();
-        unpacker.unpack(&result, Uses { streams: [false; 2], files: true }, &*archive, || ()).unwrap();
+        unpacker.unpack(&result, Uses { streams: [false; 2], files: true }, &*archive, |_, _| Ok(())).unwrap();
         unpacker.writer.as_mut().unwrap().finish(&result).expect(&case);
     }
     unpacker.writer.unwrap().write_table().unwrap();

@@ -12,7 +12,7 @@ use kernel::Digest;
 use tar::{EntryType, Header};
 
 use super::*;
-use crate::cli::workloads::job::unpacking::{Unpacker, Uses};
+use crate::jobs::unpacking::{Unpacker, Uses};
 
 /// A start after all files were written.
 const LATER: Time = Time(u64::MAX);
@@ -34,7 +34,7 @@ impl Fetch {
 
     pub(super) fn deliver(&mut self, result: &TaskResult, archive: &[u8]) -> anyhow::Result<()> {
         self.writer().begin()?;
-        self.0.unpack(result, Uses { streams: [false; 2], files: true }, archive, || ())?;
+        self.0.unpack(result, Uses { streams: [false; 2], files: true }, archive, |_, _| Ok(()))?;
         self.writer().finish(result)?;
         self.writer().write_table()
     }

@@ -5,7 +5,7 @@
 use std::{os::unix::fs::symlink, process::Command};
 
 use super::*;
-use crate::cli::packing::decisions::with_decisions;
+use crate::{events::Silent, packing::decisions::with_decisions};
 
 struct Project {
     root: PathBuf,
@@ -43,7 +43,7 @@ impl Project {
 
     /// Returns the names of the files and links that travel, or the error.
     fn sent_by(&self, folder: &str, walk: impl Fn(&mut Undecided) -> Walk<'_>) -> String {
-        let listed = with_decisions(|undecided| {
+        let listed = with_decisions(&Silent, |undecided| {
             let mut walk = walk(undecided);
             walk.add_source(&Source::new(self.root.join(folder).canonicalize()?, PathBuf::new()))?;
             walk.finish()

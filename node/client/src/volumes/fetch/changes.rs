@@ -24,8 +24,8 @@ use pod_files::merge::{Fetched, RECORD, Record, digest_of_link, digest_of_record
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    cells::count,
-    cli::workloads::delivery::{Delivery, cannot_write, list, versions},
+    delivery::{Delivery, cannot_write, list, versions},
+    text::count,
 };
 
 /// Digests by paths in the volume.

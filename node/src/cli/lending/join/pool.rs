@@ -2,27 +2,27 @@
 
 use std::time::Duration;
 
+use client::{Client, routes, wait};
 use daemon::api::schema::{Partner, Pool, Registration};
 use kernel::FederationId;
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
-use crate::cli::{
-    Global,
+use crate::{
     cells::Cell as _,
-    client::Client,
-    lending::{
-        lend::{self, pool},
-        setup::{ReadyNode, print_fact},
+    cli::{
+        Global,
+        lending::{
+            lend::{self, pool},
+            setup::{ReadyNode, print_fact},
+        },
+        output::facts::fact,
     },
-    output::facts::fact,
     terminal,
 };
 
 /// Longest wait for the votes and for the other members. Those that are offline become partners when they return.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time between two checks.
-const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// `founder` is the daemon's response to the invitation.
 pub(super) async fn joined(
@@ -66,11 +66,7 @@ async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>
     let is_settled = |(pool, partners): (Pool, Vec<Partner>)| {
         pool.is_member && pool.unmet.is_empty() && partners.iter().all(has_access)
     };
-    let waiting = async {
-        while partners_in(client, id).await.is_ok_and(|partners| !is_settled(partners)) {
-            sleep(CHECK_INTERVAL).await;
-        }
-    };
+    let waiting = wait::until_true(async || partners_in(client, id).await.map(is_settled));
     let _ = timeout(MEMBERS_TIMEOUT, waiting).await;
     let (pool, partners) = partners_in(client, id).await?;
     let lenders = partners.into_iter().filter(|partner| partner.dealings.their_zones.is_some_and(|zones| zones > 0));
@@ -81,7 +77,7 @@ async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>
 
 async fn partners_in(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<Partner>)> {
     let pool = pool::find(client, id).await?;
-    let mut partners: Vec<Partner> = client.read("/v1/partners").await?;
+    let mut partners: Vec<Partner> = client.read(routes::partners()).await?;
     partners.retain(|partner| pool.members.contains(&partner.name) || pool.founder.as_ref() == Some(&partner.name));
     Ok((pool, partners))
 }

@@ -1,28 +1,28 @@
 //! The options of `lend` that decide when the machine is lent. The daemon stores them, so they need no restart.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use client::{Client, error::NoDaemon, routes, wait};
 use daemon::{
-    api::schema::{Flavour, LendingStatus, LendingTermsBody, PauseBody, Status},
+    api::schema::{LendingStatus, LendingTermsBody, PauseBody, Status},
     clock,
 };
 use jiff::{SignedDuration, Zoned, civil};
 use kernel::Span;
 use rear::{DEFAULT_NOTICE, Hours, MAX_NOTICE};
 
-use crate::cli::{
-    Global, cells,
-    client::{Client, response},
-    exit::{NoDaemon, WrongUsage},
-    lending::setup::ReadyNode,
-    output::guests,
-    system_node, terminal, time_zone,
+use crate::{
+    cells,
+    cli::{
+        Global,
+        lending::setup::ReadyNode,
+        output::{guests, response},
+        system_node, time_zone,
+    },
+    exit::WrongUsage,
+    terminal,
 };
 
-/// Time between two checks for remaining guests, which people don't notice.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after a guest's deadline in which even a busy engine has removed its containers.
 const REMOVAL_TIMEOUT: Span = Span::secs(60);
 const NOT_FREED: &str = "borrowers' containers may still be running";
@@ -75,7 +75,7 @@ impl AvailabilityArgs {
         if is_first || self.has_terms() {
             let notice = self.notice.clone().or_else(|| is_first.then(|| DEFAULT_NOTICE.to_string()));
             let body = LendingTermsBody { notice, hours: self.hours.clone() };
-            node.status.lending = response::read(&node.client()?.post("/v1/loans/terms", &body).await?)?;
+            node.status.lending = response::read(&node.client()?.post(routes::loan_terms(), &body).await?)?;
         }
         if is_first && self.notice.is_none() && !node.can_be_supernode() {
             terminal::eprint_line(&format!(
@@ -90,7 +90,7 @@ impl AvailabilityArgs {
 
 /// Pauses lending, and only succeeds once the machine has no guests.
 pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Result<()> {
-    let client = Client::find(global).context(NOT_FREED)?;
+    let client = global.client().context(NOT_FREED)?;
     let lending = preempt_all(&client, duration).await.map_err(|error| match error.downcast_ref::<NoDaemon>() {
         Some(cause) => {
             let start = system_node::start_command(global);
@@ -111,19 +111,21 @@ pub(super) async fn pause(global: &Global, duration: Option<Span>) -> anyhow::Re
 /// Starts a pause, and waits until all guests that can be preempted have left.
 async fn preempt_all(client: &Client, duration: Option<Span>) -> anyhow::Result<LendingStatus> {
     require_machine(client).await?;
-    let mut lending: LendingStatus = response::read(&client.post("/v1/loans/pause", &PauseBody { duration }).await?)?;
+    let mut lending: LendingStatus =
+        response::read(&client.post(routes::pause_loans(), &PauseBody { duration }).await?)?;
     if let Some(leaving) = guests::leaving(&lending) {
         terminal::eprint_line(&leaving);
     }
     // The daemon may be on a machine with another clock.
     let longest = lending.guests.iter().filter_map(|guest| guest.notice).max().unwrap_or(Span::ZERO);
-    let left = async {
-        while lending.paused && lending.guests.iter().any(|guest| guest.notice.is_some()) {
-            tokio::time::sleep(POLL_INTERVAL).await;
+    let is_leaving =
+        |lending: &LendingStatus| lending.paused && lending.guests.iter().any(|guest| guest.notice.is_some());
+    let left = wait::until_true(async || {
+        if is_leaving(&lending) {
             lending = read(client).await?;
         }
-        anyhow::Ok(())
-    };
+        Ok(!is_leaving(&lending))
+    });
     tokio::time::timeout(longest.plus(REMOVAL_TIMEOUT).to_std(), left).await.ok().context(
         "lending is paused, but some workloads could not be stopped: run `tombolo doctor` to check the container engine",
     )??;
@@ -132,17 +134,17 @@ async fn preempt_all(client: &Client, duration: Option<Span>) -> anyhow::Result<
 }
 
 pub(super) async fn resume(global: &Global) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let done = if read(&client).await?.paused { "the pause has ended" } else { "lending was not paused" };
-    response::print_response(global, &client.post_empty("/v1/loans/resume").await?, |lending: LendingStatus| {
+    response::print_response(global, &client.post_empty(routes::resume_loans()).await?, |lending: LendingStatus| {
         guests::closure(&lending).map_or_else(|| done.to_owned(), |closure| format!("{done}, but {closure}"))
     })
 }
 
 /// Fails on a node without a machine of its own, such as a supernode that only lends its members.
 pub(super) async fn require_machine(client: &Client) -> anyhow::Result<()> {
-    let has_offer = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty();
-    let status = client.read::<Vec<Status>>("/v1/status").await?;
+    let has_offer = !client.read(routes::flavours()).await?.is_empty();
+    let status = client.read(routes::status()).await?;
     let is_lent = |status: &Status| status.lending.as_ref().is_some_and(|lending| lending.lent);
     ensure!(
         has_offer || status.iter().any(|status| status.is_drained() || status.cluster.is_some() || is_lent(status)),
@@ -154,7 +156,7 @@ pub(super) async fn require_machine(client: &Client) -> anyhow::Result<()> {
 
 async fn read(client: &Client) -> anyhow::Result<LendingStatus> {
     client
-        .read::<Vec<Status>>("/v1/status")
+        .read(routes::status())
         .await?
         .pop()
         .and_then(|status| status.lending)

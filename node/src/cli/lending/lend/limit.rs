@@ -3,30 +3,28 @@
 use std::io::{self, IsTerminal as _};
 
 use anyhow::ensure;
-use daemon::api::schema::{ApiError, Lent, LoanBody, LoanDirection, LoanLimit, LoanStatus};
+use client::{Client, routes};
+use daemon::api::schema::{ApiError, Lent, LoanBody, LoanDirection, LoanStatus};
 use kernel::Resource;
 
-use crate::cli::{
+use crate::{
     cells::{self, Cell as _},
-    client::{Client, api_path::ApiPath},
     terminal,
 };
 
 /// Returns whether this machine has several loans, so that the daemon refuses a request that names none.
 pub(super) async fn is_ambiguous(client: &Client) -> bool {
-    client.read::<LoanLimit>("/v1/loans/limit").await.is_err_and(|error| error.is::<ApiError>())
+    client.read(routes::loan_limit()).await.is_err_and(|error| error.is::<ApiError>())
 }
 
 /// Names the limits that a request would lift by leaving them out, and asks on a terminal.
 pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) -> anyhow::Result<()> {
     let Some(new) = body.limit else { return Ok(()) };
-    let mut path = ApiPath::from("/v1/loans/limit");
-    for (field, value) in [("node", &body.node), ("to", &body.to), ("pool", &body.pool)] {
-        if let Some(value) = value {
-            path = path.with_query(field, value)?;
-        }
-    }
-    let mut lifted = client.read::<LoanLimit>(path).await?.limit;
+    let path = routes::loan_limit()
+        .with_optional("node", body.node.as_ref())
+        .with_optional("to", body.to.as_ref())
+        .with_optional("pool", body.pool.as_ref());
+    let mut lifted = client.read(path).await?.limit;
     for (resource, _) in new.given().chain(body.change.unwrap_or_default().given()) {
         lifted.remove(resource.name());
     }
@@ -47,7 +45,7 @@ pub(super) async fn check(client: &Client, body: &LoanBody, is_confirmed: bool) 
 /// Warns if the borrower already has more than its limit.
 pub(super) async fn warn_of_excess(client: &Client, lent: &Lent) {
     // The loan has changed even if the list isn't available.
-    let loans: Vec<LoanStatus> = client.read("/v1/loans").await.unwrap_or_default();
+    let loans: Vec<LoanStatus> = client.read(routes::loans()).await.unwrap_or_default();
     let borrower = |loan: &LoanStatus| if lent.loan.is_pool { loan.pool.clone() } else { Some(loan.partner.clone()) };
     let is_meant = |loan: &&LoanStatus| {
         loan.direction == LoanDirection::Lent

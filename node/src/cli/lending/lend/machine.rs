@@ -4,6 +4,7 @@ use std::{net::IpAddr, path::Path};
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use client::{Client, routes};
 use daemon::{
     api::schema::Flavour,
     config::{Config, ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_setting},
@@ -13,9 +14,10 @@ use daemon::{
 };
 use rear_proto::{Kind, library::Reference, price::Rate};
 
-use crate::cli::{
-    arguments::hosts::with_package_hosts, client::Client, exit::WrongUsage, lending::setup,
-    process::settings::Settings, terminal,
+use crate::{
+    cli::{arguments::hosts::with_package_hosts, lending::setup, process::settings::Settings},
+    exit::WrongUsage,
+    terminal,
 };
 
 /// The port of an address without one.
@@ -138,7 +140,7 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
         // A daemon that is configured for containers reports its own problem.
         terminal::eprint_line(&format!("note: borrowers can't run containers: {problem}. Then repeat this command"));
     }
-    let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
+    let flavours: Vec<Flavour> = client.read(routes::flavours()).await?;
     let has_offer = flavours.iter().any(|flavour| flavour.characteristics.runtimes.is_some())
         || config.offer.iter().any(|offer| matches!(offer.kind, Kind::K8Slice(_)));
     if !has_offer {

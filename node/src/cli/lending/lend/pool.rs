@@ -3,13 +3,13 @@
 use std::io::{self, IsTerminal as _};
 
 use anyhow::{Context as _, bail, ensure};
-use daemon::api::schema::{ApiError, Federation, FederationPhase, Pool};
+use client::{Client, routes};
+use daemon::api::schema::{Federation, FederationPhase, Pool};
 use rear_proto::limits;
 
-use crate::cli::{
-    Global,
+use crate::{
     cells::Cell as _,
-    client::{Client, api_path::ApiPath, response},
+    cli::{Global, output::response},
     terminal,
 };
 
@@ -26,18 +26,18 @@ pub(in crate::cli) fn is_meant(pool: &Pool, name: &str) -> bool {
 }
 
 pub(in crate::cli) async fn find(client: &Client, name: &str) -> anyhow::Result<Pool> {
-    let pools: Vec<Pool> = client.read("/v1/pools").await?;
+    let pools: Vec<Pool> = client.read(routes::pools()).await?;
     let pool = pools.into_iter().find(|pool| is_meant(pool, name));
     pool.context("this domain is no longer in the pool: see `tombolo pool`")
 }
 
 /// Returns whether a pool has to be founded. If the domain is in other pools, the name may be mistyped, so it asks first.
 pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> anyhow::Result<bool> {
-    let pools: Vec<Pool> = client.read("/v1/pools").await?;
+    let pools: Vec<Pool> = client.read(routes::pools()).await?;
     if pools.iter().any(|pool| is_meant(pool, name)) {
         return Ok(false);
     }
-    let federations: Vec<Federation> = client.read("/v1/federations").await?;
+    let federations: Vec<Federation> = client.read(routes::federations()).await?;
     if let Some(other) = federations
         .iter()
         .find(|federation| federation.name.as_deref() == Some(name) && federation.state == FederationPhase::Activated)
@@ -63,12 +63,8 @@ pub(super) async fn is_new(client: &Client, name: &str, is_confirmed: bool) -> a
     Ok(true)
 }
 
-pub(super) fn invitations(pool: &str) -> Result<ApiPath, ApiError> {
-    Ok(ApiPath::from("/v1/pools").push_name("--pool", pool)?.push("invitations"))
-}
-
 pub(in crate::cli) async fn uninvite(global: &Global, pool: &str, to: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.delete(invitations(pool)?.push_name("--to", to)?).await?;
+    let response = global.client()?.delete(routes::pool_invitation(pool, to)).await?;
     response::print_response(global, &response, |pool: Pool| {
         format!("withdrew the invitation for {to} to join pool {}", pool.name.cell())
     })

@@ -1,18 +1,18 @@
 //! `tombolo lend --stop`: ends a loan, and says what is left of it.
 
+use client::routes;
 use daemon::api::schema::{EndLoanBody, LoanEnded, Zone};
 
 use super::terms;
-use crate::cli::{
-    Global,
+use crate::{
     cells::{Cell as _, count},
-    client::{Client, response},
+    cli::{Global, output::response},
 };
 
 pub(super) async fn stop(global: &Global, body: &EndLoanBody) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let response = client.post("/v1/loans/end", body).await?;
-    let zones: Vec<Zone> = client.read("/v1/zones").await?;
+    let client = global.client()?;
+    let response = client.post(routes::end_loan(), body).await?;
+    let zones: Vec<Zone> = client.read(routes::zones()).await?;
     response::print_response(
         global,
         &response,

@@ -3,15 +3,18 @@
 use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, anyhow};
+use client::{
+    error::{NoDaemon, VersionMismatch},
+    routes,
+};
 use daemon::{
     api::schema::{
-        Flavour, FlavourKind, IncompatiblePeer, ListedPartner, NodeRole, Partnership, Peer, PeerRealm, Reachability,
-        Status, VirtualNode, Warning, WarningKind,
+        Flavour, FlavourKind, IncompatiblePeer, ListedPartner, NodeRole, Partnership, Peer, PeerRealm, Status,
+        VirtualNode, Warning, WarningKind,
     },
     config::{Config, ContainerEngine},
     measure,
 };
-
 use rear_proto::{
     flavour::DOMAIN_ONLY,
     gpu::{self, Share},
@@ -19,12 +22,7 @@ use rear_proto::{
 use serde_json::Value;
 
 use super::{Check, limits, network};
-use crate::cli::{
-    Global,
-    client::{CHECK_TIMEOUT, Client, VersionMismatch},
-    exit::NoDaemon,
-    system_node::start_command,
-};
+use crate::cli::{Global, locator::CHECK_TIMEOUT, system_node::start_command};
 
 /// The tables that the checks read.
 type Tables = (Status, Vec<ListedPartner>, Vec<Peer>, Vec<Value>, Vec<VirtualNode>, Vec<Flavour>);
@@ -37,17 +35,17 @@ const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(8);
 /// Runs the checks; without a daemon, there is only one.
 pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Check> {
     let read = async {
-        let client = Client::find(global)?;
-        let status: Vec<Status> = client.read("/v1/status").await?;
+        let client = global.client()?;
+        let status: Vec<Status> = client.read(routes::status()).await?;
         let status = status.into_iter().next().context("the daemon doesn't belong to a domain")?;
-        let zones: Vec<Value> = client.read("/v1/zones").await?;
-        let virtual_nodes = client.read("/v1/virtual-nodes").await?;
-        let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
-        let partners = client.read("/v1/partners").await?;
-        let peers = client.read("/v1/peers").await?;
+        let zones: Vec<Value> = client::read(&client.get(routes::zones()).await?)?;
+        let virtual_nodes = client.read(routes::virtual_nodes()).await?;
+        let flavours: Vec<Flavour> = client.read(routes::flavours()).await?;
+        let partners = client::read(&client.get(routes::partners()).await?)?;
+        let peers = client.read(routes::peers()).await?;
         Ok::<_, anyhow::Error>((status, partners, peers, zones, virtual_nodes, flavours))
     };
-    let test = async { Client::find(global).ok()?.read::<Vec<Reachability>>("/v1/reachability").await.ok() };
+    let test = async { global.client().ok()?.read(routes::reachability()).await.ok() };
     let (read, tests) =
         tokio::join!(tokio::time::timeout(CHECK_TIMEOUT, read), tokio::time::timeout(REACHABILITY_TIMEOUT, test));
     let tests = tests.ok().flatten().unwrap_or_default();

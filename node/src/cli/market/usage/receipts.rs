@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use anyhow::{Context as _, bail};
+use client::routes::{self, Route};
 use daemon::{
     api::schema::{ApiError, Partner, Receipt, ReceiptSide, SignedHours, UsageSigned},
     text,
@@ -15,10 +16,7 @@ use serde_json::{Value, json};
 use super::figures::rounded;
 use crate::{
     cells::{Cell as _, count},
-    cli::{
-        Global,
-        client::{Client, api_path::ApiPath, response},
-    },
+    cli::{Global, output::response},
     terminal::{
         self,
         Narrowing::{self, Cut, HideUsual},
@@ -31,9 +29,9 @@ const NARROWINGS: &[Narrowing] =
     &[HideUsual("GPU-H", "0"), HideUsual("AMOUNT", "-"), Cut("PARTNER", 8), Cut("SIGNED (UTC)", 10)];
 
 /// Has the usage up to now signed, and prints the receipts at a path. `partner` is the one that the path selects.
-pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let unsigned = match client.post_empty("/v1/receipts").await {
+pub(super) async fn show(global: &Global, path: Route, partner: Option<&str>) -> anyhow::Result<()> {
+    let client = global.client()?;
+    let unsigned = match client.post_empty(routes::receipts()).await {
         Ok(response) => response::read::<UsageSigned>(&response)?.unsigned,
         // A token that may only read gets the receipts of the last hourly signing.
         Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 403) => Vec::new(),
@@ -55,7 +53,7 @@ pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) 
             "there are no matching receipts: run `tombolo usage` to list all usage, signed or not",
         )?);
     }
-    let partners: Vec<Partner> = client.read("/v1/partners").await?;
+    let partners: Vec<Partner> = client.read(routes::partners()).await?;
     let names: BTreeMap<DomainKey, String> =
         partners.into_iter().map(|partner| (partner.key, partner.name.cell())).collect();
     print_table(&receipts, |side| names.get(&side.key).cloned().unwrap_or_else(|| identity(side)))

@@ -3,24 +3,22 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use client::{Client, routes, wait};
 use daemon::api::schema::{
-    Allocation, Deal, DrainBody, Intent, Member, Partner, Partnership, Phase, Pool, ProposeBody, ReleaseBody, Status,
+    Deal, DrainBody, Intent, Member, Partner, Partnership, Phase, Pool, ProposeBody, ReleaseBody,
 };
 use tokio::time::{sleep, timeout};
 
-use crate::cli::{
+use crate::{
     cells::{Cell as _, listed},
-    client::{Client, api_path::ApiPath, response},
+    cli::output::response,
     terminal,
-    workloads::intents,
 };
 
 /// The default of `node drain`.
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Enough for the usual grace periods. A provider that takes longer is probably offline.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(45);
-/// Pause between two checks of the progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time for the last message to reach the partners, who don't confirm it.
 const FAREWELL_GRACE: Duration = Duration::from_secs(1);
 
@@ -39,20 +37,16 @@ pub(super) async fn depart(client: &Client, clears_machine: bool) -> anyhow::Res
 
 async fn delete_applications(client: &Client) -> anyhow::Result<()> {
     let remaining = async || {
-        let mut all: Vec<Intent> = client.read("/v1/intents").await?;
+        let mut all: Vec<Intent> = client.read(routes::intents()).await?;
         // The only problem of a deleted intent is data that has yet to be deleted.
         all.retain(|intent| intent.phase != Phase::Deleted || !intent.kept.is_empty() || intent.problem.is_some());
         anyhow::Ok(all)
     };
     for intent in remaining().await? {
         // It may have gone with another one. If it hasn't, it is named below.
-        let _ = client.delete(intents::path(&intent.id.to_string())?.with_query("deleteData", "true")?).await;
+        let _ = client.delete(routes::intent(intent.id).with_query("deleteData", "true")).await;
     }
-    let deleted = async {
-        while remaining().await.is_ok_and(|left| !left.is_empty()) {
-            sleep(POLL_INTERVAL).await;
-        }
-    };
+    let deleted = wait::until_true(async || Ok(remaining().await.map_or(true, |left| left.is_empty())));
     if timeout(DELETION_TIMEOUT, deleted).await.is_err() {
         let names: Vec<_> = remaining().await?.into_iter().map(|intent| intent.name).collect();
         terminal::eprint_line(&format!(
@@ -66,31 +60,29 @@ async fn delete_applications(client: &Client) -> anyhow::Result<()> {
 /// Only the daemon can delete volumes in a cluster, and accounts at services.
 async fn clear_machine(client: &Client) -> anyhow::Result<()> {
     let drain = DrainBody { on: true, delete_data: true };
-    while let Deal::Draining { left: 1.., .. } = response::read(&client.post("/v1/drain", &drain).await?)? {
-        sleep(POLL_INTERVAL).await;
-    }
-    for kept in
-        client.read::<Vec<Allocation>>("/v1/allocations").await?.iter().filter(|allocation| allocation.kept.is_some())
-    {
+    wait::until_true(async || {
+        let deal = response::read(&client.post(routes::drain(), &drain).await?)?;
+        Ok(!matches!(deal, Deal::Draining { left: 1.., .. }))
+    })
+    .await?;
+    for kept in client.read(routes::allocations()).await?.iter().filter(|allocation| allocation.kept.is_some()) {
         client
-            .post("/v1/release", &ReleaseBody { id: kept.id.to_string(), delete_data: true, allow_return: false })
+            .post(routes::release(), &ReleaseBody { id: kept.id.to_string(), delete_data: true, allow_return: false })
             .await?;
     }
     Ok(())
 }
 
 async fn end_partnerships(client: &Client) -> anyhow::Result<()> {
-    let members: Vec<Member> = client.read("/v1/domain/members").await?;
-    let partners: Vec<Partner> = client.read("/v1/partners").await?;
+    let members: Vec<Member> = client.read(routes::members()).await?;
+    let partners: Vec<Partner> = client.read(routes::partners()).await?;
     if partners.is_empty() || members.iter().any(|member| !member.is_self && !member.revoked) {
         return Ok(());
     }
     // First, because the news only reaches the other members while they are partners.
     leave_pools(client, &partners).await?;
     for partner in partners {
-        client
-            .delete(ApiPath::from("/v1/partners").push_name("NAME", &partner.name)?.with_query("force", "local")?)
-            .await?;
+        client.delete(routes::partner(&partner.name).with_query("force", "local")).await?;
     }
     sleep(FAREWELL_GRACE).await;
     Ok(())
@@ -98,12 +90,12 @@ async fn end_partnerships(client: &Client) -> anyhow::Result<()> {
 
 /// Leaves all pools. Otherwise, this domain would count as a voter for ever.
 async fn leave_pools(client: &Client, partners: &[Partner]) -> anyhow::Result<()> {
-    let mut pools: Vec<Pool> = client.read("/v1/pools").await?;
+    let mut pools: Vec<Pool> = client.read(routes::pools()).await?;
     pools.retain(|pool| pool.is_member);
-    let status = client.read::<Vec<Status>>("/v1/status").await?.pop();
+    let status = client.read(routes::status()).await?.pop();
     let Some(domain) = status.map(|status| status.domain).filter(|_| !pools.is_empty()) else { return Ok(()) };
     for pool in pools {
-        let proposals = ApiPath::from("/v1/federations").push_name("POOL", &pool.id.to_string())?.push("proposals");
+        let proposals = routes::proposals(pool.id);
         let member = domain.key.to_string();
         client
             .post(proposals, &ProposeBody::RemoveMember { member, at_once: false, absent: false, lasts: None })

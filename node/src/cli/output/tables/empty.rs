@@ -1,12 +1,10 @@
 //! The text shown instead of an empty table: which command adds an entry, or which node has the entries.
 
+use client::{Client, names, routes};
 use daemon::api::schema::{NodeRole, Status};
 use kernel::NodeId;
 
-use crate::{
-    cli::{Global, cells::Cell, client::Client},
-    names,
-};
+use crate::{cells::Cell, cli::Global};
 
 /// Describes a table for the case that it has no entries.
 #[derive(Debug, Clone, Copy)]
@@ -34,7 +32,7 @@ impl EmptyTable {
     /// Returns the text for an empty table, with the next step for this node's user.
     pub(crate) async fn message(&self, global: &Global, client: &Client) -> anyhow::Result<String> {
         if self.kept != EntriesAt::Everywhere {
-            let status: Vec<Status> = client.read("/v1/status").await?;
+            let status: Vec<Status> = client.read(routes::status()).await?;
             if let Some(text) = status.first().and_then(|status| self.supernode_hint(status)) {
                 return Ok(text);
             }

@@ -1,5 +1,6 @@
 //! The table of evicted workloads.
 
+use client::routes;
 use daemon::{api::schema::Eviction, clock};
 
 use super::{NOTHING, Table, empty::EmptyTable};
@@ -9,7 +10,7 @@ use crate::{
 };
 
 pub(crate) const EVICTIONS: Table<Eviction> = Table {
-    path: "/v1/evictions",
+    route: Some(|| routes::evictions().into()),
     empty: EmptyTable { text: "no workloads have been evicted from this machine", ..NOTHING },
     columns: &[
         ("OWNER", |eviction| eviction.owner.cell()),

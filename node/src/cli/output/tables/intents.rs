@@ -1,5 +1,6 @@
 //! The tables of intents and jobs.
 
+use client::routes;
 use daemon::{
     api::schema::{Condition, Intent, ReplicaStatus},
     clock,
@@ -14,7 +15,7 @@ use crate::{
 };
 
 pub(crate) const INTENTS: Table<Intent> = Table {
-    path: "/v1/intents",
+    route: Some(|| routes::intents().into()),
     empty: EmptyTable {
         text: "there are no workloads",
         remedy: Some("tombolo submit --image nginx --port 80"),
@@ -37,7 +38,7 @@ pub(crate) const INTENTS: Table<Intent> = Table {
 };
 
 pub(crate) const JOBS: Table<Intent> = Table {
-    path: "/v1/intents",
+    route: Some(|| routes::intents().into()),
     empty: EmptyTable { text: "there are no jobs with tasks", ..NOTHING },
     columns: &[
         ("NAME", |job| job.name.cell()),

@@ -1,5 +1,6 @@
 //! The tables of the library.
 
+use client::{names, routes};
 use daemon::{
     api::schema::{KeptFolder, LibrarySubscription, Revision},
     clock,
@@ -11,7 +12,6 @@ use super::{
 };
 use crate::{
     cells::{Cell, ago, size},
-    names,
     terminal::Narrowing::{Cut, Hide, Shorten},
 };
 
@@ -19,7 +19,7 @@ use crate::{
 const NAMED_USERS: usize = 3;
 
 pub(crate) const LIBRARY: Table<Revision> = Table {
-    path: "/v1/library",
+    route: Some(|| routes::library().into()),
     empty: EmptyTable {
         text: "this node's library is empty",
         remedy: Some("tombolo library publish NAME:REVISION FILE"),
@@ -40,7 +40,7 @@ pub(crate) const LIBRARY: Table<Revision> = Table {
 };
 
 pub(crate) const KEPT_FOLDERS: Table<KeptFolder> = Table {
-    path: "/v1/library/folders",
+    route: Some(|| routes::folders().into()),
     empty: EmptyTable { text: "this node keeps no mounted folders", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
         ("FOLDER", |folder| folder.name.cell()),
@@ -72,7 +72,7 @@ const fn folder_state(folder: &KeptFolder) -> &'static str {
 }
 
 pub(crate) const LIBRARY_SUBSCRIPTIONS: Table<LibrarySubscription> = Table {
-    path: "/v1/library/subscriptions",
+    route: Some(|| routes::library_subscriptions().into()),
     empty: EmptyTable {
         text: "there are no subscriptions to libraries",
         remedy: Some("tombolo library subscribe PARTNER"),

@@ -1,5 +1,6 @@
 //! The table of loans.
 
+use client::routes;
 use daemon::api::schema::{LoanDirection, LoanState, LoanStatus};
 use kernel::{Quantity, Resource};
 
@@ -13,7 +14,7 @@ use crate::{
 };
 
 pub(crate) const LOANS: Table<LoanStatus> = Table {
-    path: "/v1/loans",
+    route: Some(|| routes::loans().into()),
     empty: EmptyTable {
         text: "this domain isn't lending to anyone, and has no open invitations",
         remedy: Some("tombolo lend"),

@@ -1,5 +1,6 @@
 //! The tables of usable machines, and of the labs in a pool.
 
+use client::routes;
 use daemon::api::schema::{Machine, MachineState, PoolLab};
 use kernel::{Quantity, Resource};
 
@@ -10,7 +11,7 @@ use crate::{
 };
 
 pub(crate) const MACHINES: Table<Machine> = Table {
-    path: "/v1/machines",
+    route: Some(|| routes::machines().into()),
     empty: EmptyTable {
         text: "there are no machines that you can use: ask somebody to lend you one, or to invite you to a pool",
         ..NOTHING

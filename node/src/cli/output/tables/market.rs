@@ -1,5 +1,6 @@
 //! The tables of offers, contracts and the resources under them.
 
+use client::routes;
 use daemon::api::schema::{Allocation, Candidate, Contract, Flavour, KeptAllocation, Rating, Reservation, Router};
 use kernel::Span;
 use rear_proto::selector::SERVICE;
@@ -12,7 +13,7 @@ use crate::{
 };
 
 pub(crate) const FLAVOURS: Table<Flavour> = Table {
-    path: "/v1/flavours",
+    route: Some(|| routes::flavours().into()),
     empty: EmptyTable { text: "this node isn't offering anything", ..NOTHING },
     columns: &[
         ("FLAVOUR", |flavour| flavour.id.cell()),
@@ -38,7 +39,7 @@ pub(crate) const FLAVOURS: Table<Flavour> = Table {
 };
 
 pub(crate) const CANDIDATES: Table<Candidate> = Table {
-    path: "/v1/candidates",
+    route: Some(|| routes::candidates().into()),
     empty: EmptyTable {
         text: "no offers from other nodes have been found",
         remedy: Some("tombolo discover"),
@@ -68,7 +69,7 @@ pub(crate) const CANDIDATES: Table<Candidate> = Table {
 };
 
 pub(crate) const RESERVATIONS: Table<Reservation> = Table {
-    path: "/v1/reservations",
+    route: Some(|| routes::reservations().into()),
     empty: EmptyTable { text: "nothing is reserved", ..NOTHING },
     columns: &[
         ("RESERVATION", |reservation| reservation.id.cell()),
@@ -83,7 +84,7 @@ pub(crate) const RESERVATIONS: Table<Reservation> = Table {
 };
 
 pub(crate) const CONTRACTS: Table<Contract> = Table {
-    path: "/v1/contracts",
+    route: Some(|| routes::contracts().into()),
     empty: EmptyTable { text: "there are no contracts", ..NOTHING },
     columns: &[
         ("CONTRACT", |contract| short_id(&contract.id)),
@@ -110,7 +111,7 @@ pub(crate) const CONTRACTS: Table<Contract> = Table {
 };
 
 pub(crate) const ALLOCATIONS: Table<Allocation> = Table {
-    path: "/v1/allocations",
+    route: Some(|| routes::allocations().into()),
     empty: EmptyTable { text: "nothing is allocated", ..NOTHING },
     columns: &[
         ("ALLOCATION", |allocation| allocation.id.cell()),
@@ -131,7 +132,7 @@ pub(crate) const ALLOCATIONS: Table<Allocation> = Table {
 };
 
 pub(crate) const ROUTERS: Table<Router> = Table {
-    path: "/v1/routers",
+    route: Some(|| routes::routers().into()),
     empty: EmptyTable { text: "there are no virtual routers", ..NOTHING },
     columns: &[
         ("CONTRACT", |router| router.contract.cell()),
@@ -149,7 +150,7 @@ pub(crate) const ROUTERS: Table<Router> = Table {
 };
 
 pub(crate) const RATINGS: Table<Rating> = Table {
-    path: "/v1/ratings",
+    route: Some(|| routes::ratings().into()),
     empty: EmptyTable { text: "there are no ratings yet", ..NOTHING },
     columns: &[
         ("PEER", |rating| short_node_id(&rating.peer)),

@@ -1,5 +1,6 @@
 //! The tables of this node, its domain's members, its peers and its tokens.
 
+use client::routes;
 use daemon::api::schema::{Member, Peer, Status, Token};
 use kernel::NodeId;
 
@@ -14,7 +15,7 @@ use crate::{
 };
 
 pub(crate) const STATUS: Table<Status> = Table {
-    path: "/v1/status",
+    route: Some(|| routes::status().into()),
     columns: &[
         ("NAME", |status| status.name.cell()),
         ("NODE", |status| status.id.cell()),
@@ -44,7 +45,7 @@ pub(crate) const STATUS: Table<Status> = Table {
 };
 
 pub(crate) const PEERS: Table<Peer> = Table {
-    path: "/v1/peers",
+    route: Some(|| routes::peers().into()),
     empty: EmptyTable { text: "no other nodes have been found", ..NOTHING },
     columns: &[
         ("NAME", |peer| name_or_id(peer.name.as_deref(), peer.node)),
@@ -66,7 +67,7 @@ pub(crate) const PEERS: Table<Peer> = Table {
 };
 
 pub(crate) const MEMBERS: Table<Member> = Table {
-    path: "/v1/domain/members",
+    route: Some(|| routes::members().into()),
     empty: EmptyTable { text: "no other members have been found", ..NOTHING },
     columns: &[
         ("NAME", |member| name_or_id(member.name.as_deref(), member.node)),
@@ -84,7 +85,7 @@ pub(crate) const MEMBERS: Table<Member> = Table {
 };
 
 pub(crate) const TOKENS: Table<Token> = Table {
-    path: "/v1/tokens",
+    route: Some(|| routes::tokens().into()),
     empty: EmptyTable {
         text: "there are no tokens besides api.token",
         remedy: Some("tombolo token create NAME --scope read"),
@@ -103,7 +104,7 @@ pub(crate) const TOKENS: Table<Token> = Table {
 /// Lists the unfinished jobs, since a job outlives a command that was killed.
 fn jobs(status: &Status) -> Vec<String> {
     let listed = status.jobs.iter().map(|job| {
-        let problem = job.problem.as_ref().map(|problem| format!(": {}", crate::names::in_text(&problem.cell())));
+        let problem = job.problem.as_ref().map(|problem| format!(": {}", client::names::in_text(&problem.cell())));
         format!("job {} hasn't finished (state: {}){}", job.name.cell(), job.state.cell(), problem.unwrap_or_default())
     });
     let more = status.unfinished_jobs.saturating_sub(status.jobs.len());
@@ -116,5 +117,5 @@ fn jobs(status: &Status) -> Vec<String> {
 
 /// Returns a text by which commands find a node, since a narrow table has no column of ids.
 fn name_or_id(name: Option<&str>, node: NodeId) -> String {
-    crate::names::of(&node.to_string()).or_else(|| name.map(Cell::cell)).unwrap_or_else(|| short_node_id(&node))
+    client::names::of(&node.to_string()).or_else(|| name.map(Cell::cell)).unwrap_or_else(|| short_node_id(&node))
 }

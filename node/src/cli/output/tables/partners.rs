@@ -1,5 +1,6 @@
 //! The tables of partners, zones, subscriptions and federations.
 
+use client::routes;
 use daemon::api::schema::{
     Federation, FederationMember, FederationNetwork, IntroducedDomain, ListedPartner, OwnFederator, Partner,
     Partnership, PartnershipRequest, Proposal, SignedDecision, Subscription, Zone, ZoneState,
@@ -15,7 +16,7 @@ use crate::{
 };
 
 pub(crate) const PARTNERS: Table<ListedPartner> = Table {
-    path: "/v1/partners",
+    route: Some(|| routes::partners().into()),
     empty: EmptyTable {
         text: "this domain has no partners",
         remedy: Some("tombolo lend"),
@@ -73,7 +74,7 @@ fn their_zones(Partner { uses, dealings, .. }: &Partner) -> String {
 }
 
 pub(crate) const REQUESTS: Table<PartnershipRequest> = Table {
-    path: "/v1/partners/requests",
+    route: Some(|| routes::partner_requests().into()),
     empty: EmptyTable { text: "no domain has asked to become a partner", kept: EntriesAt::SupernodesOnly, ..NOTHING },
     columns: &[
         ("DOMAIN", |request| request.domain.cell()),
@@ -86,7 +87,7 @@ pub(crate) const REQUESTS: Table<PartnershipRequest> = Table {
 };
 
 pub(crate) const KNOWN: Table<IntroducedDomain> = Table {
-    path: "/v1/partners/known",
+    route: Some(|| routes::known_domains().into()),
     empty: EmptyTable {
         text: "partners haven't introduced any other domains",
         kept: EntriesAt::SupernodesOnly,
@@ -116,7 +117,7 @@ pub(crate) const FEDERATOR: Table<OwnFederator> = Table {
 };
 
 pub(crate) const ZONES: Table<Zone> = Table {
-    path: "/v1/zones",
+    route: Some(|| routes::zones().into()),
     empty: EmptyTable {
         text: "there are no zones",
         remedy: Some("tombolo zone create NAME --node NODE"),
@@ -138,7 +139,7 @@ pub(crate) const ZONES: Table<Zone> = Table {
 };
 
 pub(crate) const SUBSCRIPTIONS: Table<Subscription> = Table {
-    path: "/v1/subscriptions",
+    route: Some(|| routes::subscriptions().into()),
     empty: EmptyTable {
         text: "there are no subscriptions",
         remedy: Some("tombolo subscription add PARTNER --every 30s"),
@@ -171,7 +172,7 @@ pub(crate) const SUBSCRIPTIONS: Table<Subscription> = Table {
 };
 
 pub(crate) const FEDERATIONS: Table<Federation> = Table {
-    path: "/v1/federations",
+    route: Some(|| routes::federations().into()),
     empty: EmptyTable {
         text: "there are no federations",
         remedy: Some("tombolo federation propose create NAME --members PARTNERS"),

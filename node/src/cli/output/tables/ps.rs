@@ -1,5 +1,6 @@
 //! The table of running workloads.
 
+use client::routes;
 use daemon::{
     api::schema::{Condition, RunState, RunningWorkload, StoredWorkload},
     clock,
@@ -15,7 +16,7 @@ use crate::{
 };
 
 pub(crate) const PS: Table<RunningWorkload> = Table {
-    path: "/v1/ps",
+    route: Some(|| routes::ps().into()),
     empty: EmptyTable {
         text: "nothing is running on this machine, and this node has no workloads on other machines",
         remedy: None,
@@ -48,7 +49,7 @@ pub(crate) const PS: Table<RunningWorkload> = Table {
 };
 
 pub(crate) const DISK: Table<StoredWorkload> = Table {
-    path: "/v1/hosted/data",
+    route: Some(|| routes::hosted_data().into()),
     empty: EmptyTable { text: "no workload has data on this machine", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
         ("OWNER", |data| if data.own { "(self)" } else { data.owner.as_deref().unwrap_or("?") }.cell()),

@@ -1,5 +1,6 @@
 //! The table of users.
 
+use client::routes;
 use daemon::api::schema::User;
 use kernel::Quantity;
 
@@ -7,7 +8,7 @@ use super::{NOTHING, Table, empty::EmptyTable};
 use crate::terminal::Narrowing::Hide;
 
 pub(crate) const USERS: Table<User> = Table {
-    path: "/v1/users",
+    route: Some(|| routes::users().into()),
     empty: EmptyTable {
         text: "there are no users",
         remedy: Some("tombolo token create NAME --user NAME --scope operate"),

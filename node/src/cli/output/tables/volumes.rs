@@ -1,5 +1,6 @@
 //! The tables of volumes.
 
+use client::routes;
 use daemon::{
     api::schema::{HostedVolume, Volume},
     clock,
@@ -15,7 +16,7 @@ use crate::{
 };
 
 pub(crate) const VOLUMES: Table<Volume> = Table {
-    path: "/v1/volumes",
+    route: Some(|| routes::volumes().into()),
     empty: EmptyTable { text: "no volumes of your own were found", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
         ("VOLUME", |volume| volume.name.cell()),
@@ -34,7 +35,7 @@ pub(crate) const VOLUMES: Table<Volume> = Table {
 };
 
 pub(crate) const HOSTED_VOLUMES: Table<HostedVolume> = Table {
-    path: "/v1/hosted/volumes",
+    route: Some(|| routes::hosted_volumes().into()),
     empty: EmptyTable { text: "this node stores no volumes", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
         ("ID", |volume| volume.allocation.cell()),

@@ -8,9 +8,8 @@ use std::{
     },
 };
 
+use client::{Client, routes::Route};
 use tokio::{signal::unix::SignalKind, task::JoinHandle};
-
-use crate::cli::client::{Client, api_path::ApiPath};
 
 /// The effect of Ctrl-C.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +31,7 @@ pub(super) struct Signals {
 
 impl Signals {
     /// Starts to watch. A signal that stops the job calls `stop` at once.
-    pub(super) fn watch(interrupt: Interrupt, client: Client, stop: ApiPath) -> anyhow::Result<Self> {
+    pub(super) fn watch(interrupt: Interrupt, client: Client, stop: Route) -> anyhow::Result<Self> {
         let has_come = Arc::new(AtomicBool::new(false));
         if interrupt == Interrupt::Detaches {
             return Ok(Self { has_come, task: None });

@@ -6,14 +6,8 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use compose::SINGLE_FILE;
-use daemon::data_dir::home;
-use orchestrator::intent::{Image, Intent, Workload};
-use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
-
-use super::preview;
-use crate::cli::{
-    client::Client,
+use client::{
+    Client,
     packages::Packages,
     packing::{
         decisions::Undecided,
@@ -21,6 +15,12 @@ use crate::cli::{
         mount::LocalMount,
     },
 };
+use compose::SINGLE_FILE;
+use daemon::data_dir::home;
+use orchestrator::intent::{Image, Intent, Workload};
+use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
+
+use super::preview;
 
 /// One `DIR=SOURCE`.
 #[derive(Debug, Clone)]

@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, bail};
 use clap::Args;
+use client::{Client, jobs::input::Sources, packages::Packages};
 use orchestrator::intent::{Intent, PACKAGES_FOLDER};
 use packages::{Search, SentFolder};
 
 use super::{
     defaults::{self, Interpreter},
-    input::Sources,
     preview,
 };
-use crate::cli::{client::Client, packages::Packages, paths};
+use crate::cli::paths;
 
 /// Debian with a C compiler, on which the full images for Python are built.
 const IMAGE_WITH_COMPILER: &str = "buildpack-deps:stable";

@@ -4,25 +4,23 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use client::{
+    jobs::{
+        Selection,
+        follow::{Follow, count_results},
+        packing::Input,
+        scattering, stored,
+    },
+    routes,
+};
 use daemon::api::schema::{Intent, RetryBody};
 use kernel::{Quantity, Span};
 use orchestrator::intent::LocalBuild;
 
-use super::{
-    Selection, amounts,
-    follow::{self, Follow},
-    input::Sources,
-    interrupts::Interrupt,
-    packing::Input,
-    preview::note,
-    scattering, stored,
-};
-use crate::cli::{
-    Global,
-    client::{Client, complete},
-    library::logins::LoginArgs,
-    terminal,
-    workloads::intents,
+use super::{amounts, follow, interrupts::Interrupt, preview::note, sources::SourceArgs};
+use crate::{
+    cli::{Global, arguments::complete, workloads::options::LoginArgs},
+    terminal::{self, Console},
 };
 
 #[derive(Debug, Args)]
@@ -35,7 +33,7 @@ pub(crate) struct RetryArgs {
     #[arg(long)]
     failed: bool,
     #[command(flatten)]
-    sources: Sources,
+    sources: SourceArgs,
     /// A new memory limit for each task
     #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Option<Quantity>,
@@ -59,13 +57,13 @@ pub(crate) struct RetryArgs {
 }
 
 pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
+    let client = global.client()?;
     let name = &args.name;
-    let job: Intent = client.read(intents::path(name)?).await?;
+    let job: Intent = client.read(routes::intent(name)).await?;
     let id = job.id.to_string();
     let tasks = job.tasks.with_context(|| format!("{name} has no tasks to retry"))?;
     let out: Vec<_> = tasks.out.iter().filter(|_| tasks.count > 1).filter_map(|out| out.parse().ok()).collect();
-    let mut listing = args.sources.list(Path::new(""), &out)?;
+    let mut listing = args.sources.parsed().list(Path::new(""), &out, &Console)?;
     ensure!(
         listing.is_none() || tasks.ended,
         "cannot change the files of {name} while it is running: run `tombolo job stop {name}` first"
@@ -75,7 +73,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         "--in replaces the whole working folder of {name}, so you must list all of its sources again: --in {}",
         Vec::from_iter(tasks.sources.iter().map(|source| worker::command::quoted(source))).join(" --in ")
     );
-    let checkpoints = stored::parse(client.get(stored::path(&id, None)?).await)?.checkpoints;
+    let checkpoints = stored::parse(client.get(stored::route(&id, None)).await)?.checkpoints;
     let mut scattered = Vec::new();
     if let Some(listing) = &mut listing {
         let paths = scattering::paths_of(&client, &id).await?;
@@ -95,9 +93,9 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         from_start: args.from_start,
         ..RetryBody::default()
     };
-    args.logins.refresh(&client, &tasks, &mut body).await;
-    let printed = follow::count_results(&client, &id).await?;
-    let response = client.post(intents::path(&id)?.push("retry"), &body).await?;
+    args.logins.parsed().refresh(&client, &tasks, &mut body).await;
+    let printed = count_results(&client, &id).await?;
+    let response = client.post(routes::retry_job(&id), &body).await?;
     if body.input.is_some() {
         note(name, "retrying with the new copy of the input; tasks that have succeeded keep their results");
     } else if tasks.input.is_some() {
@@ -121,6 +119,6 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         return Ok(terminal::print_line(&if global.json() { response.to_string() } else { args.name })?);
     }
     let all = Follow::of(Selection::all(id));
-    let interrupt = Interrupt::Stops;
-    Follow { prints: true, printed, writes: true, waits: true, removes: args.rm, interrupt, ..all }.run(global).await
+    let plan = Follow { prints: true, printed, writes: true, waits: true, removes: args.rm, ..all };
+    follow::run(global, plan, Interrupt::Stops).await
 }

@@ -8,7 +8,13 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use daemon::api::schema::{self, Created, SubmitBody};
+use client::{
+    jobs::{Selection, follow::Follow, packing::Input},
+    local_images::{Plan, Replaces},
+    packing::decisions::with_decisions,
+    read, routes,
+};
+use daemon::api::schema::{Created, SubmitBody};
 use kernel::{Digest, IntentId, Quantity, Resources, Span};
 use orchestrator::intent::{
     Component, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, OutKind, Priority, TASK_CPU, TASK_MEMORY, Tasks,
@@ -17,27 +23,22 @@ use orchestrator::intent::{
 use rear_proto::{Rate, Selector, tasks::MAX_TASKS};
 
 use super::{
-    Selection, amounts, defaults,
-    follow::Follow,
-    input::Sources,
+    amounts, defaults, follow,
     interrupts::Interrupt,
     mounts::{self, MountArg, Mounts},
     packages::{self, PackageArgs},
-    packing::Input,
-    preview, stdin, tools,
+    preview,
+    sources::SourceArgs,
+    stdin, tools,
 };
-use crate::cli::{
-    Global,
-    arguments::hosts::with_package_hosts,
-    client::{Client, api_path::ApiPath, response::read},
-    library::{
-        local_images::{LocalImageArgs, Plan, Replaces},
-        logins::LoginArgs,
+use crate::{
+    cli::{
+        Global,
+        arguments::hosts::with_package_hosts,
+        process::background,
+        workloads::options::{LocalImageArgs, LoginArgs, PortOption, Variables, constraints, option_of},
     },
-    packing::decisions::with_decisions,
-    process::background,
-    terminal,
-    workloads::options::{PortOption, Variables, constraints, option_of},
+    terminal::{self, Console},
 };
 
 #[derive(Debug, Args)]
@@ -69,7 +70,7 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
     disk: Option<Quantity>,
     #[command(flatten)]
-    sources: Sources,
+    sources: SourceArgs,
     /// Read all of standard input before the job starts, and give each task a copy
     #[arg(long)]
     stdin: bool,
@@ -173,18 +174,20 @@ pub(crate) struct RunArgs {
 }
 
 pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
-    let follow = Follow {
+    let plan = Follow {
         prints: true,
         writes: true,
         waits: true,
         removes: args.rm,
         keep_order: args.keep_order,
-        interrupt: Interrupt::Stops,
+
         ..Follow::of(Selection::all(String::new()))
     };
     let detaches = args.detach;
     match submit(global, args).await?.filter(|_| !detaches) {
-        Some(id) => Follow { selection: Selection::all(id.to_string()), ..follow }.run(global).await,
+        Some(id) => {
+            follow::run(global, Follow { selection: Selection::all(id.to_string()), ..plan }, Interrupt::Stops).await
+        }
         None => Ok(()),
     }
 }
@@ -198,25 +201,24 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
     if !args.dry_run {
         background::start_for_person(global).await?;
     }
-    let client = (!args.dry_run).then(|| Client::find(global)).transpose()?;
+    let client = (!args.dry_run).then(|| global.client()).transpose()?;
     let name = match (args.name.clone(), &client) {
         (Some(name), _) => name,
-        (None, Some(client)) => {
-            defaults::name(&args.name_source(), &client.read::<Vec<schema::Intent>>("/v1/intents").await?)
-        }
+        (None, Some(client)) => defaults::name(&args.name_source(), &client.read(routes::intents()).await?),
         (None, None) => defaults::name(&args.name_source(), &[]),
     };
     let (mut workload, component) = args.workload(&name)?;
+    let sources = args.sources.parsed();
     let is_image_default = args.image.is_none() && component.is_none();
     let finds_packages = is_image_default && args.setup.is_none();
-    let mut packages = args.packages.find(&args.command, &args.sources, args.image.as_deref(), finds_packages)?;
-    let mut image = packages::usual_image(&args.command, &args.sources)?;
+    let mut packages = args.packages.find(&args.command, &sources, args.image.as_deref(), finds_packages)?;
+    let mut image = packages::usual_image(&args.command, &sources)?;
     let is_sweep = !args.each.is_empty() || args.tasks > Some(1);
     let earlier_out = if is_sweep { &args.out[..] } else { &[] };
     // An installation may write into the project, so the input is listed afterwards.
     let installs = packages.is_some() && client.is_some();
-    let (mounts, mut listing) = with_decisions(|undecided| {
-        let listing = if installs { Ok(None) } else { args.sources.list_with(Path::new(""), earlier_out, undecided) };
+    let (mounts, mut listing) = with_decisions(&Console, |undecided| {
+        let listing = if installs { Ok(None) } else { sources.list_with(Path::new(""), earlier_out, undecided) };
         Ok((Mounts::list(&args.mount, args.sources.follow_links, undecided)?, listing?))
     })?;
     mounts.add_to(&mut workload)?;
@@ -228,14 +230,14 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
     if let Some(client) = client.as_ref().filter(|_| installs) {
         check(&intent)?;
         image = packages::bring(client, packages.take(), &args.command, &image, &mut intent).await?;
-        listing = args.sources.list(Path::new(""), earlier_out)?;
+        listing = sources.list(Path::new(""), earlier_out, &Console)?;
     }
-    let mut input = Input::read(Path::new(""), &args.sources, listing, &args.each, &mut intent, args.disk.is_none())?;
+    let mut input = Input::read(Path::new(""), &sources, listing, &args.each, &mut intent, args.disk.is_none())?;
     input.notes.extend(args.unsent(component.is_none()));
     // Before anything is uploaded.
     check(&intent)?;
     let images = match args.image {
-        Some(_) => Plan::of(&intent, &[], Path::new(""), args.local).await?,
+        Some(_) => args.local.plan(&intent, &[], Path::new("")).await?,
         None => Plan::default(),
     };
     let Some(client) = client else {
@@ -259,14 +261,14 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         note_image(&name, &image);
     }
     images.apply(&client, &mut intent, Replaces::Nothing).await?;
-    args.logins.attach(&client, &mut intent).await;
+    args.logins.parsed().attach(&client, &mut intent).await;
     if let Some(bytes) = component {
-        client.upload("/v1/modules", bytes).await?;
+        client.upload(routes::modules(), bytes).await?;
     }
     mounts.store_for(&client, &mut intent).await?;
     input.upload_for(&client, &mut intent).await?;
     let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
-    let path = ApiPath::from("/v1/intents").with_query("uniqueName", &args.name.is_none().to_string())?;
+    let path = routes::intents().with_query("uniqueName", args.name.is_none());
     let response = client.post(path, &body).await?;
     let Created { id, name: given, notes } = read(&response)?;
     if let Some(given) = given.as_ref().filter(|given| **given != name) {
@@ -298,7 +300,7 @@ impl RunArgs {
         // The files go back to where they came from, wherever the user attaches.
         let mut shared = None;
         if !self.sources.paths.is_empty() {
-            let sent = self.sources.folders()?.into_iter().find(|folder| folder.name.as_os_str().is_empty());
+            let sent = self.sources.parsed().folders()?.into_iter().find(|folder| folder.name.as_os_str().is_empty());
             let home = sent.map_or_else(std::env::current_dir, |folder| Ok(folder.root))?;
             shared = Some(home.to_str().context("the folder's path is not valid UTF-8: rename it")?.to_owned());
         }
@@ -312,7 +314,7 @@ impl RunArgs {
     pub(super) fn mirrors_folder(&self) -> bool {
         let is_whole =
             |folders: Vec<::packages::SentFolder>| folders.iter().any(|folder| folder.name.as_os_str().is_empty());
-        self.sources.paths.len() == 1 && self.sources.folders().is_ok_and(is_whole)
+        self.sources.paths.len() == 1 && self.sources.parsed().folders().is_ok_and(is_whole)
     }
 
     /// Returns whether it gets the packages that its project lists.
@@ -326,10 +328,7 @@ impl RunArgs {
 
     /// Returns a digest of the names, sizes and modification times of the working folder's files.
     pub(super) fn files_digest(&self) -> anyhow::Result<Digest> {
-        let files = self.sources.list(Path::new(""), &[])?.unwrap_or_default().files;
-        let states =
-            files.iter().map(|file| (file.name.as_os_str(), file.size, file.stamp.map(|stamp| stamp.modified)));
-        Ok(Digest::of(&serde_json::to_vec(&Vec::from_iter(states))?))
+        self.sources.parsed().list(Path::new(""), &[], &Console)?.unwrap_or_default().digest()
     }
 
     /// Returns the words after which the job is named.

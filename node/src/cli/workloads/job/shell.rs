@@ -10,32 +10,40 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use client::{
+    PatientClient,
+    jobs::{Selection, follow::Follow},
+    routes, wait,
+};
 use daemon::api::schema::Intent;
 use kernel::{IntentId, Span};
 use serde_json::json;
 use worker::session::frames::Ending;
 
-use self::origin::{Origin, Typed};
-use self::terminal::{Parting, Terminal};
+use self::{
+    origin::{Origin, Typed},
+    terminal::{Parting, Terminal},
+};
 use super::{
-    Selection, amounts,
-    follow::{Follow, INTERRUPTED},
+    amounts,
+    follow::{self, INTERRUPTED},
+    interrupts::Interrupt,
     preview::note,
     progress::Progress,
     run::{self, RunArgs},
 };
-use crate::cli::{
-    Global,
+use crate::{
     cells::full_name,
-    client::{Client, api_path::ApiPath, patient::PatientClient, response::read},
+    cli::{
+        Global,
+        process::background,
+        workloads::{exec::termination, intents},
+    },
     exit::JobFailed,
-    process::background,
     terminal::print_line,
-    workloads::{exec::termination, intents},
 };
 
-/// The pause between two looks at a job that has yet to run, and between two attempts to attach.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause between two attempts to attach.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The options of `job run` that make no sense for a single task with a terminal.
 const HIDDEN_OPTIONS: [&str; 11] = [
@@ -114,7 +122,7 @@ pub(crate) async fn shell(global: &Global, args: ShellArgs) -> anyhow::Result<()
 /// Returns the shell of this name, if it runs or still has files to bring back.
 async fn find(global: &Global, name: Option<&str>) -> anyhow::Result<Option<Intent>> {
     let Some(name) = name else { return Ok(None) };
-    let all = intents::named(&Client::find(global)?, name).await?;
+    let all = intents::named(&global.client()?, name).await?;
     let Some(job) = all.into_iter().filter(|job| !intents::is_deleted(job)).max_by_key(|job| job.created_at) else {
         return Ok(None);
     };
@@ -128,7 +136,7 @@ async fn start(global: &Global, args: ShellArgs) -> anyhow::Result<()> {
     let (detaches, takes_packages) = (args.job.detach, args.job.mirrors_folder() && args.job.takes_packages());
     let job = args.job.into_shell(args.idle, !args.no_tools)?;
     let id = run::submit(global, job).await?.context("the shell wasn't submitted")?;
-    let name = full_name(&Client::find(global)?.read(intents::path(&id.to_string())?).await?);
+    let name = full_name(&global.client()?.read(routes::intent(id)).await?);
     if let Err(error) = origin.write(id) {
         note(&name, &format!("--restart won't work for this shell: {error:#}"));
     } else if takes_packages && !detaches {
@@ -180,9 +188,9 @@ async fn end_for_restart(global: &Global, job: &Intent, args: &ShellArgs) -> any
     run::submit(global, trial).await?;
 
     let _lock = Origin::lock(id).ok().with_context(|| format!("another command is ending {name}: wait for it"))?;
-    let (client, path) = (Client::find(global)?, intents::path(&id.to_string())?);
-    if client.read::<Intent>(path.clone()).await?.tasks.is_some_and(|tasks| !tasks.ended) {
-        client.post_empty(path.push("stop")).await?;
+    let client = global.client()?;
+    if client.read(routes::intent(id)).await?.tasks.is_some_and(|tasks| !tasks.ended) {
+        client.post_empty(routes::stop_job(id)).await?;
     }
     match bring_back(global, id, false).await {
         Err(error) if !error.is::<JobFailed>() => Err(error),
@@ -196,7 +204,9 @@ async fn end_for_restart(global: &Global, job: &Intent, args: &ShellArgs) -> any
 /// Waits for the end of a shell, writes its files, and deletes it unless that would lose something.
 async fn bring_back(global: &Global, id: IntentId, prints: bool) -> anyhow::Result<()> {
     let all = Follow::of(Selection::all(id.to_string()));
-    let followed = Follow { prints, writes: true, waits: true, removes: true, ..all }.run(global).await;
+    let followed =
+        follow::run(global, Follow { prints, writes: true, waits: true, removes: true, ..all }, Interrupt::Detaches)
+            .await;
     if is_deleted(global, id).await.unwrap_or_default() {
         Origin::remove(id);
     }
@@ -204,22 +214,22 @@ async fn bring_back(global: &Global, id: IntentId, prints: bool) -> anyhow::Resu
 }
 
 async fn is_deleted(global: &Global, id: IntentId) -> anyhow::Result<bool> {
-    Ok(intents::is_deleted(&Client::find(global)?.read(intents::path(&id.to_string())?).await?))
+    Ok(intents::is_deleted(&global.client()?.read(routes::intent(id)).await?))
 }
 
 /// Stays with a shell until the user leaves it, and fetches its files if it ends. A shell that `is_new` is deleted if she gives up
 /// before it has started.
 async fn attach(global: &Global, id: IntentId, is_new: bool) -> anyhow::Result<()> {
-    let path = intents::path(&id.to_string())?;
-    let mut client = PatientClient::find(global)?;
-    let name = full_name(&read(&client.get(path.clone()).await?)?);
+    let path = routes::intent(id);
+    let mut client = PatientClient::new(global.client()?);
+    let name = full_name(&client.read(path.clone()).await?);
     client.now().learn_names().await;
     let again = global.command(&format!("tombolo shell --name {name}"));
     client.limit_wait(format!("run `{again}`"));
 
     let mut terminal = Terminal::new(name.clone());
     let parting = tokio::select! {
-        parting = stay(global, &mut client, &path, &mut terminal) => parting?,
+        parting = stay(global, &mut client, id, &mut terminal) => parting?,
         Ok(_) = termination() => Some(Parting::Detached),
         Ok(()) = terminal::hangup() => Some(Parting::Detached),
     };
@@ -238,7 +248,7 @@ async fn attach(global: &Global, id: IntentId, is_new: bool) -> anyhow::Result<(
             return Ok(());
         }
         // The shell would otherwise start again on another machine, where nobody waits for it.
-        Some(Parting::Ended(Ending::Stopped)) => drop(client.now().post_empty(path.clone().push("stop")).await),
+        Some(Parting::Ended(Ending::Stopped)) => drop(client.now().post_empty(routes::stop_job(id)).await),
         Some(Parting::Ended(Ending::Exited)) | None => {}
     }
 
@@ -246,7 +256,7 @@ async fn attach(global: &Global, id: IntentId, is_new: bool) -> anyhow::Result<(
         note(&name, "another command is restarting this shell, or bringing back its files");
         return Ok(());
     };
-    let job: Intent = read(&client.get(path).await?)?;
+    let job: Intent = client.read(path).await?;
     ensure!(!intents::is_deleted(&job), "{name} has been deleted, and its files with it");
     // If no terminal has seen the end, the job's output says what happened.
     bring_back(global, id, parting.is_none()).await
@@ -255,26 +265,24 @@ async fn attach(global: &Global, id: IntentId, is_new: bool) -> anyhow::Result<(
 /// Attaches whenever the shell runs and the connection is lost. Returns `None` if the job has ended without a terminal.
 async fn stay(
     global: &Global,
-    client: &mut PatientClient<'_>,
-    path: &ApiPath,
+    client: &mut PatientClient,
+    id: IntentId,
     terminal: &mut Terminal,
 ) -> anyhow::Result<Option<Parting>> {
     let mut progress = Progress::new();
     loop {
-        let job: Intent = read(&client.get(path.clone()).await?)?;
-        let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended) else {
-            progress.clear();
-            return Ok(None);
-        };
-        progress.show_prices(&job);
-        progress.show(&job);
-        let Some(running) = tasks.running.first() else {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            continue;
-        };
+        let (job, replica) = wait::until(async || {
+            let job = client.read(routes::intent(id)).await?;
+            let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended) else { return Ok(Some((job, None))) };
+            progress.show_prices(&job);
+            progress.show(&job);
+            let replica = tasks.running.first().map(|running| running.workload.clone());
+            Ok(replica.map(|replica| (job, Some(replica))))
+        })
+        .await?;
         progress.clear();
-
-        let parting = terminal.attach(client.now(), &job, &running.workload).await?;
+        let Some(replica) = replica else { return Ok(None) };
+        let parting = terminal.attach(client.now(), &job, &replica).await?;
         if parting != Parting::Lost {
             return Ok(Some(parting));
         }

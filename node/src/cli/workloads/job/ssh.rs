@@ -8,24 +8,20 @@ use std::{
     os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    time::Duration,
 };
 
 use anyhow::{Context as _, bail, ensure};
+use client::{packing, routes, wait};
 use daemon::api::schema::Intent;
 
-use crate::cli::{
-    Global,
-    client::Client,
-    packing, terminal,
-    workloads::{
-        exec::{self, ExecArgs},
-        intents,
+use crate::{
+    cli::{
+        Global,
+        workloads::exec::{self, ExecArgs},
     },
+    terminal,
 };
 
-/// The pause between two looks at a shell that has yet to start.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const DOMAIN: &str = ".tombolo";
 const KEY_FILE: &str = "id_ed25519";
 
@@ -127,16 +123,14 @@ pub(crate) async fn proxy(global: &Global, host: &str, key: &Path) -> anyhow::Re
     }
     let key = fs::read_to_string(key).context("cannot read the key for shells: run `tombolo ssh-config` again")?;
     let name = host.strip_suffix(DOMAIN).unwrap_or(host);
-    let client = Client::find(global)?;
-    loop {
-        let job: Intent = client.read(intents::path(name)?).await?;
+    let client = global.client()?;
+    wait::until_true(async || {
+        let job: Intent = client.read(routes::intent(name)).await?;
         let tasks = job.tasks.filter(|tasks| tasks.is_shell && !tasks.ended);
         let tasks = tasks.with_context(|| format!("{name} is not a running shell: start one with `tombolo shell`"))?;
-        if !tasks.running.is_empty() {
-            break;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+        Ok(!tasks.running.is_empty())
+    })
+    .await?;
     let command = ["sh", "-c", include_str!("ssh-server.sh"), "sh", key.trim()].map(str::to_owned);
     exec::exec(global, ExecArgs::piped(format!("{name}/1"), worker::session::later_command(&command))).await
 }

@@ -1,35 +1,12 @@
 //! The standard input of `job run`. It is only read on request, because it may belong to a loop around the command.
 
-use std::{
-    fs::File,
-    io::{self, IsTerminal as _, Read as _, Seek as _},
-    os::fd::AsFd,
-};
+use std::os::fd::AsFd;
 
-use anyhow::{Context as _, ensure};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     fs::{FileType, fstat},
     io::ioctl_fionread,
 };
-
-use crate::cli::terminal;
-
-/// Keeps an endless pipe from filling the temporary folder, which may be in memory.
-const MAX_BYTES: u64 = 1 << 30;
-
-/// Copies all of it to a temporary file.
-pub(super) fn save() -> anyhow::Result<File> {
-    if io::stdin().is_terminal() {
-        terminal::eprint_line("reading standard input; press Ctrl-D to finish");
-    }
-    let failed = "cannot copy standard input to a temporary file";
-    let mut file = tempfile::tempfile().context(failed)?;
-    let size = io::copy(&mut io::stdin().lock().take(MAX_BYTES + 1), &mut file).context(failed)?;
-    ensure!(size <= MAX_BYTES, "standard input exceeds {} GiB: send it as a file with --in", MAX_BYTES >> 30);
-    file.rewind()?;
-    Ok(file)
-}
 
 /// Returns whether it has data, or is a pipe that may still get some. Never reads or waits.
 pub(super) fn may_have_data(stdin: impl AsFd) -> bool {
@@ -46,6 +23,8 @@ pub(super) fn may_have_data(stdin: impl AsFd) -> bool {
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
+
+    use std::{fs::File, io};
 
     use super::*;
 

@@ -1,33 +1,27 @@
 //! `tombolo job stop`.
 
-use std::time::Duration;
-
+use client::{PatientClient, names, read, routes, wait};
 use daemon::api::schema::{Intent, Submitted};
 use rear_proto::tasks::STOP_GRACE;
 
-use crate::cli::{
-    Global,
+use crate::{
     cells::{Cell as _, count},
-    client::{patient::PatientClient, response::read},
-    names, terminal,
-    workloads::intents,
+    cli::Global,
+    terminal,
 };
-
-/// The pause between two looks at the job.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Stops a job. Unless it `detaches`, it returns once the results of the interrupted tasks can be fetched.
 pub(super) async fn stop(global: &Global, name: &str, detaches: bool) -> anyhow::Result<()> {
-    let mut client = PatientClient::find(global)?;
-    let response = client.now().post_empty(intents::path(name)?.push("stop")).await?;
+    let mut client = PatientClient::new(global.client()?);
+    let response = client.now().post_empty(routes::stop_job(name)).await?;
     let Submitted { id } = read(&response)?;
     let name = name.cell();
     let mut told = None;
-    let text = loop {
-        let job: Intent = read(&client.get(intents::path(&id.to_string())?).await?)?;
-        let Some(waiting) = waiting(&job) else { break format!("stopped {name}: {}", next_steps(&name)) };
+    let text = wait::until(async || {
+        let job: Intent = client.read(routes::intent(id)).await?;
+        let Some(waiting) = waiting(&job) else { return Ok(Some(format!("stopped {name}: {}", next_steps(&name)))) };
         if detaches {
-            break format!("stopping {name}: run `tombolo job wait {name}` to wait for its results");
+            return Ok(Some(format!("stopping {name}: run `tombolo job wait {name}` to wait for its results")));
         }
         // A new reason may be a full disk.
         match (told.replace(job.reason.clone()), &job.reason) {
@@ -37,8 +31,9 @@ pub(super) async fn stop(global: &Global, name: &str, detaches: bool) -> anyhow:
             }
             (Some(_), _) => {}
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    };
+        Ok(None)
+    })
+    .await?;
     Ok(terminal::print_line(&if global.json() { response.to_string() } else { text })?)
 }
 

@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::Context as _;
+use client::{Client, packages::Packages, packing};
 use orchestrator::intent::Intent;
 use rear_proto::pod::{Value, Variable};
 
 use super::preview::note;
-use crate::cli::{client::Client, packages::Packages, packing};
 
 /// Their path in the container. `ssh-server.sh` has it too.
 const FOLDER: &str = "/opt/shell";

@@ -9,6 +9,14 @@ use std::{
 
 use anyhow::bail;
 use clap::Args;
+use client::{
+    packing::{
+        decisions::{Undecided, with_decisions},
+        listing::{File, Walk},
+        mount::LocalMount,
+    },
+    volumes::fetch,
+};
 use compose::{Building, Found, Kind, LargeMount, Machine, Member, Permitted, Project, Sent};
 use daemon::{
     documents::{self, Described, Source},
@@ -18,17 +26,8 @@ use daemon::{
 use super::MAX_FILE;
 use crate::{
     cells::{self, Cell},
-    cli::{
-        library::local_images::LocalImageArgs,
-        packing::{
-            decisions::{Undecided, with_decisions},
-            listing::{File, Walk},
-            mount::LocalMount,
-        },
-        paths,
-        workloads::volume::fetch,
-    },
-    terminal::{self, DIM},
+    cli::{paths, workloads::options::LocalImageArgs},
+    terminal::{self, Console, DIM},
 };
 
 #[derive(Debug, Args)]
@@ -101,13 +100,13 @@ impl ComposeArgs {
 
 /// Converts a project with the files and variables of this machine.
 pub(super) fn convert(project: &Project) -> anyhow::Result<Described> {
-    with_decisions(|undecided| documents::read_compose(project.clone(), &Local(RefCell::new(undecided))))
+    with_decisions(&Console, |undecided| documents::read_compose(project.clone(), &Local(RefCell::new(undecided))))
 }
 
 /// Returns the compose files of a folder; none if it holds other documents.
 pub(super) fn files_in(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
-    let files = with_decisions(|undecided| {
+    let files = with_decisions(&Console, |undecided| {
         compose::files_in(&folder, &Local(RefCell::new(undecided))).map_err(anyhow::Error::msg)
     })?;
     let first = files.first().and_then(|file| text::read(file, MAX_FILE).ok());
@@ -144,7 +143,7 @@ fn located(file: &Path) -> Option<PathBuf> {
 pub(super) fn list_large_mounts(sent: &mut Sent) -> anyhow::Result<Vec<LocalMount>> {
     let mut mounts = Vec::new();
     for LargeMount { path, shown, volume_size, permitted } in sent.large_mounts.values() {
-        let mount = with_decisions(|undecided| {
+        let mount = with_decisions(&Console, |undecided| {
             LocalMount::list(path, shown.clone(), Walk::for_container(permitted.clone(), undecided))
         })?;
         let bytes = mount.listing.bytes();

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::anyhow;
 use clap::Args;
+use client::packages::Packages;
 use daemon::documents::{Described, Origin};
 use kernel::Quantity;
 use orchestrator::{
@@ -21,7 +22,6 @@ use crate::{
     cells::Cell as _,
     cli::{
         arguments::{amounts, hosts::with_package_hosts},
-        packages::Packages,
         paths,
         workloads::options::{PortOption, Variables, constraints, option_of},
     },

@@ -1,12 +1,13 @@
 //! `tombolo submit --dry-run`: prints the workloads and names that an intent would have.
 
+use client::local_images::Plan;
 use daemon::documents::Described;
 use orchestrator::intent::{Component, Image, ServicePort, UsedService};
 use serde_json::json;
 
 use crate::{
     cells::Cell,
-    cli::{Global, library::local_images::Plan},
+    cli::Global,
     terminal::{self, DIM, HEADING},
 };
 

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use client::{Client, intents::next_change, read};
 use daemon::{
     api::schema::{Condition, Intent, Phase, ReplicaStatus, Step, Workload},
     clock::{self, Stopwatch},
@@ -15,8 +16,7 @@ use crate::{
     cells::{self, Cell, count},
     cli::{
         Global,
-        client::{Client, response::read},
-        workloads::intents::{print_addresses, print_step, wait_for_change},
+        workloads::intents::{print_addresses, print_step},
     },
     terminal::{self, BAD, DIM, GOOD, ReportedTransfer},
 };
@@ -97,7 +97,7 @@ pub(crate) async fn wait_until_running(
         let settling = if first_failure.is_some() { SETTLING_AFTER_CRASH } else { SETTLING };
         let wait =
             running.map_or(remaining.min(SENDING_INTERVAL), |since| (since + settling).saturating_sub(watch.elapsed()));
-        let response = wait_for_change(client, id, version, wait).await?;
+        let response = client.get(next_change(id, version, wait)).await?;
         let intent: Intent = read(&response)?;
         if intent.sending.is_none() || intent.version != Some(version) {
             sending.clear();

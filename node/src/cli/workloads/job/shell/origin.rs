@@ -10,11 +10,11 @@ use std::{
 
 use anyhow::Context as _;
 use clap::{ArgMatches, Args, Command, FromArgMatches, parser::ValueSource};
+use client::packing;
 use kernel::{Digest, IntentId};
 use serde::{Deserialize, Serialize};
 
 use super::ShellArgs;
-use crate::cli::packing;
 
 /// The options that say what to do with a shell, rather than what it is like.
 const ACTIONS: [&str; 4] = ["--name", "--detach", "--dry-run", "--restart"];

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use client::{Client, routes};
 use containers::command_client::{self, End, Printed, Size};
 use daemon::api::schema::{ApiError, Intent};
 use reqwest::StatusCode;
@@ -19,15 +20,13 @@ use worker::session::{
     frames::{Decoder, Ending, Frame, HEARTBEAT},
 };
 
-use crate::cli::{
+use crate::{
     cells::Cell as _,
-    client::Client,
-    terminal,
-    workloads::{
+    cli::workloads::{
         exec::{QUEUE, RawMode, follow_size, read_input},
-        intents,
         job::{preview::note, progress},
     },
+    terminal,
 };
 
 /// The pause between two looks at the job, for the notice of the machine's owner.
@@ -89,9 +88,8 @@ impl Terminal {
 
     /// Attaches to the shell that a replica of a job runs, until one side leaves.
     pub(super) async fn attach(&mut self, client: &Client, job: &Intent, replica: &str) -> anyhow::Result<Parting> {
-        let path = intents::path(&job.id.to_string())?.push("exec").with_query("workload", replica)?;
-        let path =
-            path.with_query("command", &serde_json::to_string(&attach_command())?)?.with_query("stdin", "true")?;
+        let path = routes::exec(job.id).with_query("workload", replica);
+        let path = path.with_query("command", serde_json::to_string(&attach_command())?).with_query("stdin", "true");
         let stream = match client.upgrade(path, command_client::upgrade_headers()).await {
             Ok(stream) => stream,
             Err(error) if error.downcast_ref().is_some_and(is_denial) => {
@@ -275,8 +273,7 @@ async fn show_notes(client: &Client, job: &Intent) {
     let mut shown = progress::notes(job);
     loop {
         tokio::time::sleep(NOTICE_INTERVAL).await;
-        let Ok(path) = intents::path(&job.id.to_string()) else { continue };
-        let Ok(job) = client.read::<Intent>(path).await else { continue };
+        let Ok(job) = client.read(routes::intent(job.id)).await else { continue };
         for note in progress::notes(&job) {
             if shown.insert(note.clone()) {
                 // The terminal is in raw mode. The bell also reaches a user whose editor draws over the line.
