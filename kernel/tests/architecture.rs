@@ -184,9 +184,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "client",
             "slurm",
-            "durable",
             "packages",
-            "pod-files",
             "kernel",
             "rear-proto",
             "manager-messages",

@@ -12,7 +12,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 pub async fn until<T>(mut look: impl AsyncFnMut() -> anyhow::Result<Option<T>>) -> anyhow::Result<T> {
     let mut pause = FIRST_PAUSE;
     loop {
-        if let Some(found) = look().await? {
+        if let Some(found) = Box::pin(look()).await? {
             return Ok(found);
         }
         tokio::time::sleep(pause).await;

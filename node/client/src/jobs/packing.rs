@@ -40,7 +40,7 @@ pub struct Input {
     /// The files that only single tasks get, which the listing lacks.
     pub scattered: Vec<File>,
     pub values: Values,
-    pub(crate) has_stdin: bool,
+    pub has_stdin: bool,
     /// What the user may not expect.
     pub notes: Vec<String>,
 }

@@ -127,9 +127,9 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
 
     let mut is_announced = false;
     wait::until_true(async || {
-let room = ask(needed, sizes.keys().copied().collect()).await?;
-if needed <= room.available {
-return Ok(true);
+        let room = ask(needed, sizes.keys().copied().collect()).await?;
+        if needed <= room.available {
+            return Ok(true);
         }
         let shortage = format!(
             "the files need {}, but your node's library only has room for {} of its {}",
@@ -146,7 +146,8 @@ return Ok(true);
             client.step(&format!("{shortage}: waiting for the workloads of its borrowers to end"));
         }
         Ok(false)
-}).await
+    })
+    .await
 }
 
 /// Uploads the bytes that a blocking function writes.

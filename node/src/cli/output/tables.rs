@@ -1,7 +1,6 @@
-//! Prints the daemon's lists as tables. The files in `tables/` define the API path and the columns of each.
+//! Prints the daemon's lists as tables. The files in `tables/` define the route and the columns of each.
 
 mod empty;
-mod evictions;
 mod intents;
 mod library;
 mod loans;
@@ -10,7 +9,6 @@ mod market;
 mod nodes;
 mod partners;
 mod ps;
-mod users;
 mod volumes;
 
 use std::{pin::pin, time::Duration};
@@ -32,19 +30,17 @@ use crate::{
 
 pub(crate) use self::{
     empty::is_cut_off,
-    evictions::EVICTIONS,
     intents::{INTENTS, JOBS},
     library::{KEPT_FOLDERS, LIBRARY, LIBRARY_SUBSCRIPTIONS},
-    loans::LOANS,
+    loans::{EVICTIONS, LOANS},
     machines::{LABS, MACHINES},
     market::{ALLOCATIONS, CANDIDATES, CONTRACTS, FLAVOURS, RATINGS, RESERVATIONS, ROUTERS},
-    nodes::{MEMBERS, PEERS, STATUS, TOKENS},
+    nodes::{MEMBERS, PEERS, STATUS, TOKENS, USERS},
     partners::{
         DECISIONS, FEDERATIONS, FEDERATOR, FELLOWS, KNOWN, NETWORKS, PARTNERS, PROPOSALS, REQUESTS, SUBSCRIPTIONS,
         ZONES, registration_hint,
     },
     ps::{DISK, PS},
-    users::USERS,
     volumes::{HOSTED_VOLUMES, VOLUMES},
 };
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `run.rs`, `defaults.rs` | makes an intent of the arguments; its name and image, unless the user names them |
 //! | `sources.rs`, `mounts.rs`, `packages.rs` | the options `--in`, `--mount` and `--packages` |
-//! | `amounts.rs`, `stdin.rs` | reads sizes and durations; notices standard input |
+//! | `amounts.rs` | reads sizes and durations |
 //! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | prints a job's output and its end; its state; Ctrl-C |
 //! | `screen.rs`, `redirection.rs` | filters output for terminals; rewrites output that goes to a file |
@@ -27,7 +27,6 @@ mod screen;
 mod shell;
 mod sources;
 pub(crate) mod ssh;
-mod stdin;
 mod stop;
 mod tools;
 

@@ -1,15 +1,18 @@
-//! The table of loans.
+//! The tables of loans and of evicted workloads.
 
 use client::routes;
-use daemon::api::schema::{LoanDirection, LoanState, LoanStatus};
+use daemon::{
+    api::schema::{Eviction, LoanDirection, LoanState, LoanStatus},
+    clock,
+};
 use kernel::{Quantity, Resource};
 
 use super::{
-    Table,
+    NOTHING, Table,
     empty::{EmptyTable, EntriesAt},
 };
 use crate::{
-    cells::{Cell, short_size, time_of_day},
+    cells::{Cell, ago, short_size, time_of_day},
     terminal::Narrowing::{Cut, Hide, HideUsual},
 };
 
@@ -91,6 +94,19 @@ fn deadline(loan: &LoanStatus) -> Option<String> {
         None => Some(format!("the loan {} is paused until {}", name(loan), time_of_day(loan.resumes_at?))),
     }
 }
+
+pub(crate) const EVICTIONS: Table<Eviction> = Table {
+    route: Some(|| routes::evictions().into()),
+    empty: EmptyTable { text: "no workloads have been evicted from this machine", ..NOTHING },
+    columns: &[
+        ("OWNER", |eviction| eviction.owner.cell()),
+        ("NAME", |eviction| eviction.name.cell()),
+        ("EVICTED", |eviction| ago(clock::wall().since(eviction.since).as_secs())),
+        ("REASON", |eviction| eviction.reason.cell()),
+    ],
+    narrowings: &[Cut("REASON", 12)],
+    ..Table::PLAIN
+};
 
 #[cfg(test)]
 mod tests {

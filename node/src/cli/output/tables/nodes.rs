@@ -1,8 +1,8 @@
-//! The tables of this node, its domain's members, its peers and its tokens.
+//! The tables of this node, its domain's members, its peers, its tokens and its users.
 
 use client::routes;
-use daemon::api::schema::{Member, Peer, Status, Token};
-use kernel::NodeId;
+use daemon::api::schema::{Member, Peer, Status, Token, User};
+use kernel::{NodeId, Quantity};
 
 use super::{
     NOTHING, Table,
@@ -118,4 +118,28 @@ fn jobs(status: &Status) -> Vec<String> {
 /// Returns a text by which commands find a node, since a narrow table has no column of ids.
 fn name_or_id(name: Option<&str>, node: NodeId) -> String {
     client::names::of(&node.to_string()).or_else(|| name.map(Cell::cell)).unwrap_or_else(|| short_node_id(&node))
+}
+
+pub(crate) const USERS: Table<User> = Table {
+    route: Some(|| routes::users().into()),
+    empty: EmptyTable {
+        text: "there are no users",
+        remedy: Some("tombolo token create NAME --user NAME --scope operate"),
+        ..NOTHING
+    },
+    columns: &[
+        ("USER", |user| user.name.to_string()),
+        ("TOKENS", |user| user.tokens.to_string()),
+        ("INTENTS", |user| user.intents.to_string()),
+        ("CPU", |user| used_of(user.used.0.cpu, user.limit.cpu)),
+        ("MEMORY", |user| used_of(user.used.0.memory, user.limit.memory)),
+        ("GPU", |user| used_of(user.used.0.gpu, user.limit.gpu)),
+        ("STORAGE", |user| used_of(user.used.0.storage, user.limit.storage)),
+    ],
+    narrowings: &[Hide("TOKENS"), Hide("INTENTS")],
+    ..Table::PLAIN
+};
+
+fn used_of(used: Quantity, limit: Option<Quantity>) -> String {
+    limit.map_or_else(|| used.to_string(), |limit| format!("{used} of {limit}"))
 }

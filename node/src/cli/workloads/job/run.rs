@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     io::{self, IsTerminal as _},
+    os::fd::AsFd,
     path::Path,
 };
 
@@ -21,6 +22,11 @@ use orchestrator::intent::{
     WORKER_STORAGE, Worker, Workload,
 };
 use rear_proto::{Rate, Selector, tasks::MAX_TASKS};
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    fs::{FileType, fstat},
+    io::ioctl_fionread,
+};
 
 use super::{
     amounts, defaults, follow,
@@ -29,7 +35,7 @@ use super::{
     packages::{self, PackageArgs},
     preview,
     sources::SourceArgs,
-    stdin, tools,
+    tools,
 };
 use crate::{
     cli::{
@@ -347,7 +353,7 @@ impl RunArgs {
         {
             notes.push(format!("a job has no terminal, so {program} will end at once: use `tombolo shell` instead"));
         }
-        if !self.stdin && self.idle.is_none() && stdin::may_have_data(io::stdin()) {
+        if !self.stdin && self.idle.is_none() && may_have_data(io::stdin()) {
             let remedy = if is_container { "; pass --stdin to send it" } else { "" };
             notes.push(format!("standard input is ignored{remedy}"));
         }
@@ -436,5 +442,39 @@ impl RunArgs {
             away: self.away,
             ..Intent::new(name, vec![Component { tasks: Some(tasks), local, ..Component::new(workload, slots) }])
         })
+    }
+}
+
+/// Returns whether standard input has data, or is a pipe that may still get some. Never reads or waits, because the input may belong
+/// to a loop around the command.
+fn may_have_data(stdin: impl AsFd) -> bool {
+    let has_data = || ioctl_fionread(&stdin).is_ok_and(|bytes| bytes != 0);
+    match fstat(&stdin).map(|stat| FileType::from_raw_mode(stat.st_mode)) {
+        Ok(FileType::RegularFile | FileType::Socket) => has_data(),
+        Ok(FileType::Fifo) => {
+            poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&Timespec::default())) == Ok(0) || has_data()
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use std::{fs::File, io};
+
+    use super::*;
+
+    #[test]
+    fn data_is_noticed_without_reading_it() {
+        let (reader, mut writer) = io::pipe().unwrap();
+        assert!(may_have_data(&reader));
+        writer.write_all(b"data").unwrap();
+        drop(writer);
+        assert!(may_have_data(&reader));
+        assert_eq!(io::read_to_string(reader).unwrap(), "data");
+        assert!(!may_have_data(File::open("/dev/null").unwrap()));
+        assert!(!may_have_data(tempfile::tempfile().unwrap()));
     }
 }
