@@ -8,7 +8,7 @@ use rear_proto::{
     membership::{Certificate, Credentials, IssuerList, Role},
 };
 
-use crate::{Command, Criteria, Effect, Input, Manager, SubscriptionId};
+use crate::{Command, Effect, Input, Manager, SubscriptionId};
 
 const NOW: Time = Time(1_000_000);
 
@@ -391,23 +391,6 @@ fn a_new_subscription_gets_no_answer_for_an_ended_one() {
     assert_eq!(library.asked(NOW), [new]);
     let late = Command::Finish { subscription: ended, failure: Some("no answer".to_owned()) };
     assert_eq!(library.run(late).unwrap_err().code(), Code::NotFound);
-}
-
-#[test]
-fn a_subscription_that_was_stored_without_criteria_selects_everything() {
-    let position = Position { run: 3, change: 7 };
-    let asked = Some(NOW);
-    let failure = Some("no answer".to_owned());
-    let fields = (DomainKey([9; 32]), "he*", Span::secs(60), true, 5_u32, position, asked, &failure);
-    let value = [&1_u16.to_le_bytes()[..], &rear_proto::wire::codec::encode(&fields)].concat();
-    let mut library = Library::new(1);
-    library.manager.restore(Table::Library, b"f\0\0\0\0\0\0\0\x04", &value).unwrap();
-    let (id, subscription) = library.manager.subscriptions().next().unwrap();
-    assert_eq!(
-        (id.0, subscription.pattern.as_str(), subscription.keep, subscription.position, &subscription.failure),
-        (4, "he*", 5, position, &failure)
-    );
-    assert_eq!(subscription.criteria, Criteria::default());
 }
 
 #[test]
