@@ -25,7 +25,6 @@ use rear_proto::{
     local::{Candidate, DomainSecret},
     operator::{Nodes, ZoneId},
     price::{Price, Rate},
-    stub::Stub,
     wire::codec,
 };
 
@@ -134,7 +133,7 @@ impl Offer {
     }
 
     pub(crate) fn is_stub(&self) -> bool {
-        Stub::of(&self.flavour).is_some()
+        self.flavour.stub.is_some()
     }
 
     /// Returns whether `name` is the offer's origin, or its id for any viewer.

@@ -4,11 +4,11 @@
 //! the amounts that jobs hold, and could hand over to another user of their own domain, which is called taking *turns*.
 
 use kernel::Resources;
-use rear_proto::{Flavour, Selector, lending::LendingTerms};
+use rear_proto::{Flavour, Selector};
 
 /// Returns the free amounts that other domains may have.
 pub(crate) fn lendable(flavour: &Flavour) -> Resources {
-    match LendingTerms::read(&flavour.properties).lendable {
+    match flavour.lending.lendable {
         Some(limit) => flavour.available.min(&limit),
         None => flavour.available,
     }
@@ -17,12 +17,8 @@ pub(crate) fn lendable(flavour: &Flavour) -> Resources {
 /// Rewrites an offer's lending terms for a partner. `reach` is the most that the partner can get of the offer, even if
 /// all guests leave.
 pub(crate) fn show_abroad(flavour: &mut Flavour, reach: &Resources) {
-    let mut terms = LendingTerms::read(&flavour.properties);
-    if terms == LendingTerms::default() {
-        return;
-    }
-
     flavour.available = lendable(flavour);
+    let terms = &mut flavour.lending;
     if terms.closed.is_some() {
         terms.slots = Resources::default();
         terms.preemptible = Resources::default();
@@ -35,18 +31,17 @@ pub(crate) fn show_abroad(flavour: &mut Flavour, reach: &Resources) {
     // Other domains learn neither the lending limit, which is applied above, nor when the newest guest arrived.
     terms.lendable = None;
     terms.youngest = None;
-    terms.write(&mut flavour.properties);
 }
 
 /// Returns whether an offer has guests or jobs that could make room, or is closed to guests.
 pub(crate) fn is_busy(flavour: &Flavour) -> bool {
-    let terms = LendingTerms::read(&flavour.properties);
+    let terms = &flavour.lending;
     terms.closed.is_some() || !terms.preemptible.is_zero() || !terms.slots.is_zero()
 }
 
 /// Returns whether an offer has jobs that take turns with other users of their domain.
 pub(crate) fn has_slots(flavour: &Flavour) -> bool {
-    !LendingTerms::read(&flavour.properties).slots.is_zero()
+    !flavour.lending.slots.is_zero()
 }
 
 /// Returns whether an offer fails to match only because of its guests or jobs, or because it is closed.
@@ -54,7 +49,7 @@ pub(crate) fn matches_later(selector: &Selector, flavour: &Flavour, round_trip: 
     if selector.fit(flavour, round_trip).is_some() {
         return false;
     }
-    let later = match LendingTerms::read(&flavour.properties).closed {
+    let later = match flavour.lending.closed {
         Some(_) => Flavour { available: flavour.base, ..flavour.clone() },
         None => flavour.after_turns(),
     };

@@ -18,7 +18,9 @@ struct Candidate {
     expires: Time,
 }
 
-impl Record for Candidate {}
+impl Record for Candidate {
+    const VERSION: u16 = 2;
+}
 
 /// Returns the key of a candidate's row.
 fn row_key((provider, id): &OfferKey) -> Vec<u8> {
@@ -46,7 +48,7 @@ struct Subscription {
 }
 
 impl Record for Subscription {
-    const VERSION: u16 = 2;
+    const VERSION: u16 = 3;
 }
 
 /// Returns the row that stores a subscription.
@@ -86,7 +88,7 @@ mod tests {
 
     #[test]
     fn subscription_rows_keep_their_encoding() {
-        for row in include_str!("record/subscriptions.v2.hex").lines() {
+        for row in include_str!("record/subscriptions.v3.hex").lines() {
             let record: Subscription = record::decode(Table::Subscriptions, &hex::decode(row).unwrap()).unwrap();
             assert_eq!(hex::encode(record::encode(&record)), row);
         }

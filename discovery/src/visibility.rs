@@ -367,7 +367,7 @@ impl ViewerFilter<'_> {
             return None;
         }
 
-        let reason = Stub::of(&offer.flavour).unwrap_or(Stub::NotShared);
+        let reason = offer.flavour.stub.unwrap_or(Stub::NotShared);
         let domain = self.state.own_domain.clone();
         Some(reason.flavour(offer.flavour.origin, self.state.outer_party(), domain, STUB_LIFETIME))
     }

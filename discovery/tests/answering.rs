@@ -144,7 +144,7 @@ fn a_query_for_data_reaches_the_partners_and_shows_no_hidden_offer() {
     let caller = Caller::Partner { domain: BETA, on: true };
     assert_eq!(listed(&world.list_from(2, 5, caller, naming(2, own.id))), []);
     let shown = listed(&world.list_from(3, 5, caller, naming(3, own.origin)));
-    assert!(shown.iter().map(Stub::of).eq([Some(Stub::NotShared)]));
+    assert!(shown.iter().map(|flavour| flavour.stub).eq([Some(Stub::NotShared)]));
     shown[0].validate().unwrap();
 }
 

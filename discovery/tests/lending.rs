@@ -37,7 +37,7 @@ fn closed() -> LendingTerms {
 
 fn lend(net: &mut Net, node: usize, id: u16, free: u64, terms: LendingTerms) {
     let mut flavour = offer(&net.nodes[node], id, free, 1);
-    terms.write(&mut flavour.properties);
+    flavour.lending = terms;
     net.own(node, flavour);
     settle(net);
 }
@@ -85,7 +85,7 @@ fn full_offer_is_found_through_two_supernodes_if_its_guests_hold_enough() {
     let found = search(&mut net, member, "cpu>=4", 4, true).remove(0);
     assert_eq!(found.available.cpu, Quantity::units(1));
     assert_eq!(found.without_guests().available.cpu, Quantity::units(4));
-    assert_eq!(LendingTerms::read(&found.properties).youngest, None);
+    assert_eq!(found.lending.youngest, None);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn closed_offer_is_empty_for_partners_but_free_for_owners() {
     assert_eq!(search(&mut net, SC, "cpu>=1", 4, false), []);
     let found = search(&mut net, SC, "cpu>=1", 4, true).remove(0);
     assert!(found.without_guests().available.is_zero());
-    assert_eq!(LendingTerms::read(&found.properties).closed, closed().closed);
+    assert_eq!(found.lending.closed, closed().closed);
     assert_eq!(search(&mut net, SP, "cpu>=1", 4, true)[0].available.cpu, Quantity::units(6));
 }
 

@@ -15,10 +15,9 @@ use rear_proto::{
     local::Caller,
     membership::{Credentials, Role},
     message::{
-        Accept, Advertise, EndReason, Extensions, FeedOffer, GovernanceSync, Hello, Join, Keepalive, List, Partners,
+        Accept, Advertise, EndReason, FeedOffer, GovernanceSync, Hello, Join, Keepalive, List, Partners,
         PurchaseRequest, Refresh, Release, Renew, Reserve, Scope, Subscribe, Withdraw, Withdrawn,
     },
-    operator::{ManagedState, Statement},
     price::Price,
     published::Published,
 };
@@ -26,7 +25,6 @@ use rear_proto::{
 /// Returns one request of each kind. A missing kind is first a compile error in `Request::name`, and then a wrong count
 /// in the test below.
 fn verbs(credentials: &Credentials) -> Vec<Request> {
-    let extensions = Extensions::new;
     let now = START;
     let deadline = Span::secs(2);
     let key = Key([1; 16]);
@@ -49,7 +47,7 @@ fn verbs(credentials: &Credentials) -> Vec<Request> {
     let request = RenewalRequest { contract: kernel::Digest([1; 32]), n: 1, term: deadline, ceiling };
     let purchase = Purchase { key, reserved: kernel::Digest([1; 32]) };
     vec![
-        Request::Hello(Hello { credentials: None, descriptor: None, addresses: vec![], now, extensions: extensions() }),
+        Request::Hello(Hello { now, ..Hello::default() }),
         Request::Join(Join { secret: [1; 16], node: id(2), role: Role::Node }),
         Request::List(List {
             query: QueryId([1; 16]),
@@ -86,7 +84,8 @@ fn verbs(credentials: &Credentials) -> Vec<Request> {
             credentials: credentials.clone(),
             descriptor: None,
             addresses: vec![],
-            extensions: extensions(),
+            message: String::new(),
+            pool: None,
         }),
         Request::Partners(Partners { partners: vec![], report: None }),
         Request::Subscribe(Subscribe { selector: Selector::default(), within: deadline }),
@@ -97,32 +96,15 @@ fn verbs(credentials: &Credentials) -> Vec<Request> {
             everything: true,
             expires_in: deadline,
         }),
-        Request::Statement(Box::new(Statement {
-            number: rear_proto::Epoch::default(),
-            federator: None,
-            registers: None,
-            wants: Default::default(),
-            admits: None,
-            shares: Default::default(),
-            grants: Default::default(),
-            is_gone: false,
-            extensions: extensions(),
-        })),
-        Request::Keeping(Box::new(ManagedState {
-            number: rear_proto::Epoch::default(),
-            federator: None,
-            zones: vec![],
-            partners: vec![],
-            dealings: vec![],
-            extensions: extensions(),
-        })),
+        Request::Statement(Box::default()),
+        Request::Keeping(Box::default()),
         Request::DeleteFolder(rear_proto::message::DeleteFolder { secret: kernel::Digest([1; 32]), hops: 0 }),
         Request::Minutes(GovernanceSync {
             federation: kernel::FederationId([1; 32]),
             summary: kernel::Digest([1; 32]),
             have: vec![],
             minutes: vec![],
-            extensions: extensions(),
+            is_deleted: false,
         }),
     ]
     .into_iter()
@@ -172,6 +154,9 @@ fn flavour() -> Flavour {
         location: None,
         origin: FlavourId([1; 16]),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }
 

@@ -11,7 +11,6 @@ use kernel::{Quantity, Resource, Resources, Shortage, Span, Time};
 use manager_messages::allocations::{self, Lifetime};
 use rear_proto::{
     Flavour, Selector,
-    lending::LendingTerms,
     operator::Quota,
     selector::{Field, Filter, WordTest},
 };
@@ -219,7 +218,7 @@ impl Offer {
     /// Returns whether the offer's machine runs borrowers' workloads, and would lack the storage for a workload even if
     /// they were preempted.
     pub fn lacks_storage_despite_preemption(&self, selector: &Selector) -> bool {
-        LendingTerms::read(&self.flavour.properties).youngest.is_some()
+        self.flavour.lending.youngest.is_some()
             && self.flavour.without_guests().available.storage < selector.need().storage
     }
 
@@ -258,7 +257,7 @@ impl Offer {
             if self.lacks_storage_despite_preemption(selector) {
                 return Err(Obstacle::StorageInUse);
             }
-        } else if let Some(closed) = LendingTerms::read(&self.flavour.properties).closed {
+        } else if let Some(closed) = self.flavour.lending.closed {
             return Err(Obstacle::Closed(closed.sentence(&provider.name, now)));
         }
 

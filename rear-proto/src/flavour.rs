@@ -5,13 +5,14 @@ use std::{collections::BTreeMap, fmt};
 use kernel::{DomainKey, FlavourId, NodeId, Resources, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::price::Price;
+use crate::{lending::LendingTerms, price::Price, stub::Stub};
 
 /// An offer.
 ///
 /// `available` is the base minus everything held, agreed or used as of this epoch. The fields follow REAR's data models
 /// (FLUIDOS, `REAR-data-models`), except that all kinds count resources in the same way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Flavour {
     /// The flavour's id, stable for as long as it is offered.
     pub id: FlavourId,
@@ -41,7 +42,15 @@ pub struct Flavour {
     pub origin: FlavourId,
     /// How long the offer stays valid without an update.
     pub expires_in: Span,
+    /// The terms for workloads of other domains.
+    pub lending: LendingTerms,
+    /// The fraction of the price that pays for the GPUs, in parts of 10¹²; `None` if they have no price of their own.
+    pub gpu_price_part: Option<u64>,
+    /// Set if the flavour sells nothing, and only leads to data that its provider keeps.
+    pub stub: Option<Stub>,
 }
+
+crate::growing!(Flavour);
 
 /// The version of an offer. It never repeats, not even after a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]

@@ -1,7 +1,6 @@
 //! Selectors: conditions on a flavour. A selector is a conjunction of filters; each filter is a match, a range or a
 //! list.
 
-mod encoding;
 mod print;
 mod text;
 
@@ -36,7 +35,6 @@ pub struct Selector {
 
 /// One condition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "encoding::Encoded", from = "encoding::Encoded")]
 pub enum Filter {
     /// On an available amount: `cpu>=2`, `memory=4Gi`, `cpu in 1..4`.
     Amount(Resource, Bounds<Quantity>),

@@ -3,13 +3,19 @@
 use crate::samples::{messages::*, *};
 use kernel::{ContractId, Digest, FlavourId, NodeId, Quantity, Resource, Resources, Span, Time};
 use rear_proto::{
+    account::{Account, NamedAccount},
     contract::Mode,
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
+    data::{DataStatus, Keep},
+    fabric::{
+        Deploy, FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage, Report, ResourceOffer,
+        Undeploy,
+    },
     flavour::{Aggregatable, Flavour, Party},
+    gpu::GpuFilter,
     limits::*,
     membership::{Descriptor, IssuerList, Revocation, Token},
     message::{
-        Accept, Advertise, Extensions, FeedOffer, Join, Keepalive, List, Partners, PublishedFlavours, Refresh, Request,
+        Accept, Advertise, FeedOffer, Hello, Join, Keepalive, List, Partners, PublishedFlavours, Refresh, Request,
         RequestMessage, Response, ResponseMessage, Subscribe, Withdraw, Withdrawn,
     },
     partner::PartnerState,
@@ -17,8 +23,9 @@ use rear_proto::{
     refusal::{Code, Refusal},
     selector::{Bounds, Field, Filter, Selector, WordTest},
     signed::{Signable, Signed},
+    stub::Stub,
     wire::{codec, frame},
-    workload::{Image, LogLine, Port, Status, Workload},
+    workload::{Deployment, LogLine, Port, Program, Status},
 };
 
 /// Checks the outcome of a validation by the name of its code.
@@ -112,6 +119,8 @@ fn a_selector_is_bounded_and_could_hold() {
     check_filter("TooLarge", word(WordTest::In(many(65))));
     check_filter("Malformed", word(WordTest::NotIn(Vec::new())));
     check_filter("Malformed", Filter::Word(Field::Property(String::new()), WordTest::Is("x".to_owned())));
+    check_filter("Malformed", Filter::Gpu(GpuFilter::Memory(Bounds::Between(two, one))));
+    check_filter("TooLarge", Filter::Gpu(GpuFilter::Model(WordTest::In(many(65)))));
     let filters = |count| Selector { filters: vec![Filter::Latency(Bounds::AtMost(1)); count] };
     check(filters(64).validate(), "ok");
     check(filters(65).validate(), "TooLarge");
@@ -188,6 +197,7 @@ fn a_flavour_is_bounded_and_does_not_contradict_itself() {
     check_flavour("TooLarge", |flavour| {
         flavour.properties.additional = (0..65).map(|n| (n.to_string(), String::new())).collect()
     });
+    check_flavour("Malformed", |flavour| flavour.stub = Some(Stub::Withdrawn));
     check_flavour("Malformed", |flavour| flavour.properties.additional = [(String::new(), String::new())].into());
     check_flavour("TooLarge", |flavour| flavour.location.as_mut().unwrap().notes = Some(long(257)));
     check_flavour("TooLarge", |flavour| flavour.expires_in = Span(u64::MAX));
@@ -226,12 +236,37 @@ fn offers(count: usize) -> Vec<FeedOffer> {
 }
 
 #[test]
+fn the_parts_of_a_hello_are_bounded_and_fit_one_frame() {
+    fn fill(hello: &mut Hello, members: usize, users: usize) {
+        hello.known_members[0].addresses = vec![long(MAX_WORD); MAX_ADDRESSES];
+        hello.known_members = vec![hello.known_members[0].clone(); members];
+        let mut roster = rear_proto::user::Roster::default();
+        for number in 0..users {
+            let user = format!("{number:032}").parse().unwrap();
+            roster.users.insert(kernel::NodeId(kernel::Digest::of(&number.to_le_bytes()).0), user);
+            roster.limits.insert(user, rear_proto::operator::Quota::whole().limit);
+        }
+        hello.roster = Some(Box::new(roster));
+        // The domain's description may take the other half.
+        assert!(rear_proto::wire::codec::size(hello) < frame::MAX_REQUEST as usize / 2);
+    }
+    check_request!("hello", Hello, "ok", |hello| fill(hello, MAX_KNOWN_MEMBERS, MAX_ROSTER));
+    check_request!("hello", Hello, "TooLarge", |hello| fill(hello, MAX_KNOWN_MEMBERS + 1, 0));
+    check_request!("hello", Hello, "TooLarge", |hello| fill(hello, 0, MAX_ROSTER + 1));
+    check_request!("hello", Hello, "TooLarge", |hello| hello.outer_addresses = many(17));
+    check_request!("hello", Hello, "TooLarge", |hello| hello.usage =
+        vec![hello.usage[0].clone(); MAX_SIGNED_MONTHS + 1]);
+    check_request!("hello", Hello, "Malformed", |hello| hello.name = Some("\u{1b}[2J".to_owned()));
+}
+
+#[test]
 fn partner_messages_are_bounded() {
     check_request!("accept", Accept, "ok", |accept| accept.addresses = many(16));
     check_request!("accept", Accept, "TooLarge", |accept| accept.addresses = many(17));
     check_request!("accept", Accept, "Malformed", |accept| accept.addresses = vec![String::new()]);
-    check_request!("accept", Accept, "TooLarge", |accept| accept.extensions =
-        (0..17).map(|n| (n, Vec::new())).collect());
+    check_request!("accept", Accept, "ok", |accept| accept.message = "m".repeat(MAX_REQUEST_MESSAGE));
+    check_request!("accept", Accept, "TooLarge", |accept| accept.message = "m".repeat(MAX_REQUEST_MESSAGE + 1));
+    check_request!("accept", Accept, "Malformed", |accept| accept.pool.as_mut().unwrap().1 = "../pool".to_owned());
     check_request!("keepalive", Keepalive, "ok", |keepalive| keepalive.shares = vec![share_terms(); MAX_SHARES]);
     check_request!("keepalive", Keepalive, "TooLarge", |keepalive| keepalive.shares =
         vec![share_terms(); MAX_SHARES + 1]);
@@ -344,11 +379,14 @@ fn answers_are_bounded() {
 }
 
 #[track_caller]
-fn check_workload(outcome: &str, change: impl FnOnce(&mut Workload)) {
+fn check_workload(outcome: &str, change: impl FnOnce(&mut Deployment)) {
     let mut workload = workload();
     change(&mut workload);
-    let message =
-        FabricRequestMessage { request: FabricRequest::Deploy(workload), tell: false, extensions: Extensions::new() };
+    let message = FabricRequestMessage {
+        request: FabricRequest::deploy(workload, Default::default()),
+        tell: false,
+        version: None,
+    };
     check(message.validate(), outcome);
 }
 
@@ -360,8 +398,8 @@ fn a_workload_is_bounded_and_can_be_run() {
     for name in ["", "Web", "-web", "web-", "we b", "../web", "wéb"] {
         check_workload("Malformed", |workload| workload.name = name.to_owned());
     }
-    check_workload("Malformed", |workload| workload.image = Image::Oci(String::new()));
-    check_workload("TooLarge", |workload| workload.image = Image::Oci(long(257)));
+    check_workload("Malformed", |workload| workload.program = Program::Container(String::new()));
+    check_workload("TooLarge", |workload| workload.program = Program::Container(long(257)));
     check_workload("Malformed", |workload| workload.ports = vec![port("http", 0)]);
     check_workload("Malformed", |workload| workload.ports = vec![port("http", 80), port("http", 81)]);
     check_workload("Malformed", |workload| workload.ports = vec![port("http", 80), port("https", 80)]);
@@ -378,16 +416,52 @@ fn a_workload_is_bounded_and_can_be_run() {
 }
 
 #[test]
+fn a_report_on_many_volumes_fits_a_request_or_says_that_it_is_incomplete() {
+    let data = |count: usize| {
+        let sizes = (0..count).map(|number| (format!("{number:080}"), u64::MAX));
+        let warnings = vec![long(200); count / 5];
+        DataStatus { state: None, used: sizes.clone().collect(), capacities: sizes.collect(), warnings }
+    };
+    let message = |data| {
+        let status = Status::Failed { reason: long(4096).into() };
+        FabricRequestMessage::from(status_request(Report { status, data }))
+    };
+    assert_eq!(data(1000).within_limits(), data(1000));
+    check(message(data(2000)).validate(), "TooLarge");
+
+    let shortened = data(2000).within_limits();
+    assert!(shortened.warnings.last().unwrap().contains("too many volumes or warnings"));
+    let message = message(shortened);
+    check(message.validate(), "ok");
+    assert!(rear_proto::wire::codec::size(&message) < rear_proto::wire::frame::MAX_REQUEST as usize);
+}
+
+#[test]
+fn the_accounts_of_a_workload_are_bounded() {
+    let deploy = |name: &str, count| {
+        let values = [("CERTIFICATE".to_owned(), long(7800))].into();
+        let account = Account { id: kernel::Key([1; 16]), service: "postgres".to_owned(), ports: Vec::new(), values };
+        let accounts = vec![NamedAccount { name: name.to_owned(), account }; count];
+        Deploy { workload: workload(), options: Default::default(), accounts }.validate()
+    };
+    check(deploy("db", 6), "ok");
+    check(deploy("db", 7), "TooLarge");
+    check(deploy("../db", 1), "Malformed");
+}
+
+#[test]
 fn fabric_messages_are_bounded() {
-    let message = |request| FabricRequestMessage { request, tell: false, extensions: Extensions::new() }.validate();
+    let message = |request| FabricRequestMessage { request, tell: false, version: None }.validate();
     let name = || "web".to_owned();
-    check(message(FabricRequest::Undeploy { workload: "../x".to_owned() }), "Malformed");
+    check(
+        message(FabricRequest::Undeploy(Undeploy { workload: "../x".to_owned(), keep: Keep::Data, wants_log: false })),
+        "Malformed",
+    );
     check(message(FabricRequest::Logs { workload: name(), from: 0, wait: Span(u64::MAX) }), "TooLarge");
     let failed = |bytes| Status::Failed { reason: long(bytes).into() };
-    check(message(FabricRequest::Status { workload: name(), status: failed(4096) }), "ok");
-    check(message(FabricRequest::Status { workload: name(), status: failed(4097) }), "TooLarge");
-    let response =
-        |answer| FabricResponseMessage { answer, steps: Vec::new(), extensions: Extensions::new() }.validate();
+    check(message(status_request(status_report(failed(4096)))), "ok");
+    check(message(status_request(status_report(failed(4097)))), "TooLarge");
+    let response = |answer| FabricResponseMessage { answer, steps: Vec::new(), version: None }.validate();
     let lines = |count, bytes| {
         let line = LogLine { seq: 0, stderr: false, text: long(bytes) };
         FabricResponse::Logs { lines: vec![line; count], next: 0 }
@@ -395,7 +469,10 @@ fn fabric_messages_are_bounded() {
     check(response(lines(4096, 1)), "ok");
     check(response(lines(4097, 1)), "TooLarge");
     check(response(lines(1, MAX_LINE + 1)), "TooLarge");
-    check(response(FabricResponse::ResourceOffer { resources: Resources::default(), runtimes: many(65) }), "TooLarge");
+    check(
+        response(FabricResponse::ResourceOffer(Box::new(ResourceOffer { runtimes: many(65), ..Default::default() }))),
+        "TooLarge",
+    );
     check(response(FabricResponse::Missing(Digest([0; 32]))), "ok");
 }
 

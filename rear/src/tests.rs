@@ -29,7 +29,7 @@ use manager_messages::{
     BoughtContract, Customer, OrderPlan, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric,
 };
 use rear_proto::{
-    Epoch, Flavour, Mode, Refusal, Table, Trace,
+    Code, Epoch, Flavour, Mode, Refusal, Table, Trace,
     flavour::{K8Slice, Kind, Party, Policies, Properties},
     local::Candidate,
     message::EndReason,
@@ -196,6 +196,9 @@ pub(super) fn candidate(number: u8) -> Candidate {
         location: None,
         origin: FlavourId([number; 16]),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     };
     Candidate { flavour, seen: NOW, via: other }
 }
@@ -286,7 +289,9 @@ pub(super) fn describe(out: &[Effect]) -> String {
             Effect::Contract(ToContract::Purchase { .. }) => "Purchase".to_owned(),
             Effect::Contract(ToContract::End { reason, .. }) => format!("End({})", reason.name()),
             Effect::Contract(ToContract::Granted { price, .. }) => format!("Granted({price})"),
-            Effect::Contract(ToContract::Denied { refusal, .. }) if refusal.is_eviction() => "Banned".to_owned(),
+            Effect::Contract(ToContract::Denied { refusal, .. }) if refusal.code() == Code::Evicted => {
+                "Banned".to_owned()
+            }
             Effect::Vfabric(ToVfabric::Evicted { allocation, .. }) => format!("Evicted({})", allocation.0[0]),
             Effect::Vfabric(ToVfabric::Barred { workloads, .. }) => format!("Barred({})", workloads.len()),
             Effect::Contract(ToContract::Denied { refusal, .. }) if refusal.is_standby() => "Standby".to_owned(),

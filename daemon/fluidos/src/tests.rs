@@ -66,6 +66,9 @@ fn offer(number: u8) -> Flavour {
         }),
         origin: FlavourId([number; 16]),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use kernel::{FlavourId, NodeId};
+use kernel::{FlavourId, NodeId, Span, Time};
 use rear::offer::Offer;
 use rear_proto::{
     flavour::{self, Kind},
     gpu,
+    lending::NoticeCause,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,19 @@ pub struct Flavour {
     /// Seconds until this information about the offer expires, unless it is refreshed.
     #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
+    /// How much time borrowers' workloads are given to shut down. Absent if they can't be preempted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<Span>,
+    /// The capacity held by workloads that can be preempted, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preemptible: Option<Amounts>,
+    /// Why the machine currently takes no workloads from other domains: `Pause` or `Hours`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub closed_reason: Option<NoticeCause>,
+    /// When lending resumes, in milliseconds since 1970, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumes_at: Option<Time>,
 }
 
 /// The body of `POST /v1/flavours`: an offer, with the same fields as in `config.toml`.
@@ -180,6 +194,7 @@ pub struct Location {
 
 impl From<&flavour::Flavour> for Flavour {
     fn from(flavour: &flavour::Flavour) -> Self {
+        let lending = &flavour.lending;
         Self {
             id: flavour.id,
             epoch: flavour.epoch.to_string(),
@@ -211,6 +226,10 @@ impl From<&flavour::Flavour> for Flavour {
                 Location { latitude, longitude, country, city, notes }
             }),
             expires_in_s: flavour.expires_in.as_secs(),
+            notice: lending.notice,
+            preemptible: (!lending.preemptible.is_zero()).then_some(Amounts(lending.preemptible)),
+            closed_reason: lending.closed.map(|closed| closed.cause),
+            resumes_at: lending.closed.and_then(|closed| closed.until),
         }
     }
 }

@@ -37,6 +37,9 @@ fn offered(kind: Kind) -> flavour::Flavour {
         location: None,
         origin: FlavourId([1; 16]),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }
 

@@ -11,7 +11,7 @@ use federation::{
 use kernel::{DomainKey, NodeId, Resource, Resources, Time};
 use rear_proto::{
     Flavour, Kind,
-    lending::{Closed, LendingTerms},
+    lending::Closed,
     local::Side,
     operator::{Nodes, Quota, ZoneId},
     partner::PartnerState,
@@ -151,7 +151,7 @@ fn prices<'a>(offers: impl Iterator<Item = &'a Flavour>) -> Vec<Rate> {
 /// Returns the pause that ends first, if all of the offers are paused.
 fn pause<'a>(offers: impl Iterator<Item = &'a Flavour>) -> Option<Closed> {
     let machines = offers.filter(|offer| matches!(offer.kind, Kind::K8Slice(_)));
-    let all: Option<Vec<_>> = machines.map(|offer| LendingTerms::read(&offer.properties).closed).collect();
+    let all: Option<Vec<_>> = machines.map(|offer| offer.lending.closed).collect();
     all?.into_iter().min_by_key(|closed| (closed.until.is_none(), closed.until))
 }
 

@@ -10,11 +10,7 @@ use orchestrator::{
     intent::Intent,
     survey::{Access, Offer, Provider},
 };
-use rear_proto::{
-    Kind,
-    folders::DATA_SET,
-    lending::{LendingTerms, NoticeCause},
-};
+use rear_proto::{Kind, folders::DATA_SET, lending::NoticeCause};
 
 use crate::survey::{self, Seller, Terms};
 
@@ -107,7 +103,7 @@ fn of_provider(provider: &Provider, own_lab: &str) -> Vec<Machine> {
 fn with_offer(mut row: Machine, Offer { flavour, limit, .. }: &Offer) -> Machine {
     let total = limit.map_or(flavour.base, |limit| flavour.base.min(&limit));
     // Pauses and hours only apply to other domains.
-    let closed = LendingTerms::read(&flavour.properties).closed.filter(|_| !row.is_own_lab);
+    let closed = flavour.lending.closed.filter(|_| !row.is_own_lab);
     let free = if closed.is_some() { Resources::default() } else { flavour.available.min(&total) };
 
     row.id = flavour.origin.to_string();

@@ -80,6 +80,9 @@ fn flavour(plain: &Plain) -> Flavour {
         location: word(3).map(|city| Location { city: Some(city), ..Location::default() }),
         origin: FlavourId([plain.id; 16]),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use kernel::{FlavourId, NodeId, Time};
-use rear_proto::{Flavour, Selector, lending::LendingTerms, local::Candidate, price::Rate};
+use rear_proto::{Flavour, Selector, local::Candidate, price::Rate};
 
 use super::Offers;
 use crate::{
@@ -180,7 +180,7 @@ impl Offers {
         }
 
         found.sort_by_cached_key(|busy| {
-            let terms = LendingTerms::read(&busy.flavour().properties);
+            let terms = busy.flavour().lending;
             let is_foreign = self.index.scope_of(busy.offer) == OfferScope::Foreign;
             let youngest = if is_foreign { None } else { terms.youngest };
             (Reverse(youngest), terms.closed.is_some())

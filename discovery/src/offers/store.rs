@@ -8,7 +8,6 @@ use rear_proto::{
     Flavour, RecordError, Selector,
     local::{Candidate, Realm},
     membership::Role,
-    stub::Stub,
 };
 
 use super::Offers;
@@ -64,7 +63,7 @@ impl Offers {
             return;
         }
 
-        if Stub::of(&flavour).is_some() {
+        if flavour.stub.is_some() {
             self.drop_replaced_by_stub(cx, &flavour);
         }
 

@@ -102,6 +102,9 @@ pub fn offer(n: u8, id: u8, cpu: u64, euros: u64) -> Flavour {
         location: None,
         origin: origin(id),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }
 
@@ -154,7 +157,9 @@ struct Kept {
     expires: Time,
 }
 
-impl rear_proto::Record for Kept {}
+impl rear_proto::Record for Kept {
+    const VERSION: u16 = 2;
+}
 
 pub struct World {
     pub manager: Manager,

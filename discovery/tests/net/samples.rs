@@ -76,5 +76,8 @@ pub fn offer(node: &Node, id: u16, cpu: u64, changes: u64) -> Flavour {
         location: None,
         origin: FlavourId(bytes),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }

@@ -57,12 +57,7 @@ impl Group {
             Kind::K8Slice(slice) => &slice.runtimes,
             Kind::Vm(_) | Kind::Service(_) | Kind::Sensor(_) => &[],
         };
-        // The guests' amounts change with each contract, and would split the groups.
-        let is_listed = |name: &str| {
-            !name.eq_ignore_ascii_case(SECURITY)
-                && ![crate::lending::PREEMPTIBLE, crate::lending::SLOTS].contains(&name)
-        };
-        let additional = properties.additional.iter().filter(|(name, _)| is_listed(name));
+        let additional = properties.additional.iter().filter(|(name, _)| !name.eq_ignore_ascii_case(SECURITY));
         let mut named: BTreeMap<String, Words> =
             additional.map(|(name, word)| (name.clone(), Words::alike([word.clone()]))).collect();
         if !properties.security_standards.is_empty() {

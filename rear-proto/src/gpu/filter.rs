@@ -1,6 +1,7 @@
 //! Conditions on the GPUs of a flavour.
 
 use kernel::Quantity;
+use serde::{Deserialize, Serialize};
 
 use super::{COMPUTE, DRIVER, Description, MEMORY, MODEL, SHARE, VENDOR, Version};
 use crate::selector::{Bounds, WordTest};
@@ -12,7 +13,7 @@ const RESERVED_PERCENT: u128 = 8;
 const BRANDS: [&str; 5] = ["nvidia", "tesla", "geforce", "amd", "intel"];
 
 /// One condition on GPUs. A flavour without GPUs meets none; one that doesn't state the fact meets only exclusions.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GpuFilter {
     /// On the memory of each: `gpu-memory>=24Gi`.
     Memory(Bounds<Quantity>),

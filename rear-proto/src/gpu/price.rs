@@ -1,6 +1,6 @@
 //! Prices with an amount for each GPU.
 //!
-//! The price of such a flavour is that of all it has, and a property states the fraction that its GPUs cost. A fraction stays
+//! The price of such a flavour is that of all it has, and `gpu_price_part` is the fraction that its GPUs cost. A fraction stays
 //! true when a relay adds its margin.
 
 use kernel::{Quantity, Resource, Resources};
@@ -10,9 +10,7 @@ use crate::{
     price::{Money, Price, Rate},
 };
 
-/// The property with the fraction, in parts of [`WHOLE`].
-const PART: &str = "gpu-price-part";
-/// Fine enough to keep prices below a million units exact to a millionth.
+/// The whole price, in the parts that the fraction counts. This keeps prices below a million units exact to a millionth.
 const WHOLE: u128 = 1_000_000_000_000;
 
 impl Flavour {
@@ -41,7 +39,7 @@ pub fn add_price(flavour: &mut Flavour, each: Money) {
         price.priced.push(Resource::Gpu);
     }
     let part = u128::from(of_gpus) * WHOLE / u128::from(price.amount.0);
-    flavour.properties.additional.insert(PART.to_owned(), part.to_string());
+    flavour.gpu_price_part = u64::try_from(part).ok();
 }
 
 /// Returns the amount that a flavour charges for all its GPUs, on top of the rest; `None` if it doesn't price them apart.
@@ -49,7 +47,7 @@ fn gpu_part(flavour: &Flavour) -> Option<Money> {
     if flavour.base.gpu.is_zero() || !flavour.price.priced.contains(&Resource::Gpu) {
         return None;
     }
-    let part = flavour.properties.additional.get(PART)?.parse::<u128>().ok().filter(|part| *part <= WHOLE)?;
+    let part = flavour.gpu_price_part.map(u128::from).filter(|part| *part <= WHOLE)?;
     u64::try_from((u128::from(flavour.price.amount.0) * part).div_ceil(WHOLE)).ok().map(Money)
 }
 

@@ -25,6 +25,9 @@ impl Flavour {
         party(&self.provider)?;
         self.kind.validate()?;
         part("the available amount", &self.available, &self.base)?;
+        if self.stub.is_some() && !self.base.is_zero() {
+            return Err(malformed("a stub", "must have no capacity"));
+        }
         self.properties.validate()?;
         self.policies.validate(self)?;
         self.price.validate()?;

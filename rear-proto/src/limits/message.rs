@@ -1,11 +1,13 @@
 //! Validation of requests and responses between nodes.
 
 use super::{
-    MAX_DELETION_HOPS, MAX_EXCLUDED, MAX_HOPS, MAX_KEEPALIVE, MAX_LIFETIME, MAX_LIST, MAX_PARTNERS, MAX_PEERS,
-    MAX_RECEIPTS, MAX_REPORT, MAX_SHARES, MAX_TEXT, MAX_WITHDRAWN, MAX_WORDS, addresses, at_most, deadline, extensions,
-    longest, malformed, name, partner_name, party, steps, text, word,
+    MAX_DELETION_HOPS, MAX_EXCLUDED, MAX_HOPS, MAX_KEEPALIVE, MAX_KNOWN_MEMBERS, MAX_LIFETIME, MAX_LIST, MAX_PARTNERS,
+    MAX_PEERS, MAX_RECEIPTS, MAX_REPORT, MAX_REQUEST_MESSAGE, MAX_ROSTER, MAX_SHARES, MAX_SIGNED_MONTHS, MAX_TEXT,
+    MAX_WITHDRAWN, MAX_WORDS, addresses, at_most, deadline, label, longest, malformed, name, partner_name, party,
+    steps, text, word,
 };
 use crate::{
+    gpu::GpuFilter,
     message::{
         Accept, Accepted, Advertise, FeedOffer, Flavours, Hello, Joined, Keepalive, List, Partners, PoolReport,
         PurchaseRequest, Refresh, Renew, Request, RequestMessage, Reserve, Response, ResponseMessage, Subscribe,
@@ -34,9 +36,10 @@ impl RequestMessage {
                 at_most("contracts", contracts.len(), MAX_KEEPALIVE)?;
                 at_most("shares", shares.len(), MAX_SHARES)
             }
-            Request::Accept(Accept { addresses: list, extensions: more, .. }) => {
+            Request::Accept(Accept { addresses: list, message, pool, .. }) => {
                 addresses(list)?;
-                extensions(more)
+                text("message", message, MAX_REQUEST_MESSAGE)?;
+                pool.iter().try_for_each(|(_, name)| label("pool name", name))
             }
             Request::Partners(Partners { partners, report }) => {
                 at_most("partners", partners.len(), MAX_PARTNERS)?;
@@ -74,10 +77,9 @@ impl ResponseMessage {
         steps(&self.steps)?;
         match &self.answer {
             Response::Hello(hello) => hello.validate(),
-            Response::Joined(Joined { peers, extensions: more, .. }) => {
+            Response::Joined(Joined { peers, .. }) => {
                 at_most("peers", peers.len(), MAX_PEERS)?;
-                peers.iter().try_for_each(party)?;
-                extensions(more)
+                peers.iter().try_for_each(party)
             }
             Response::Flavours(Flavours { flavours, .. }) => {
                 at_most("flavours", flavours.len(), MAX_LIST as usize)?;
@@ -86,9 +88,9 @@ impl ResponseMessage {
             Response::Dead(contracts) => at_most("contracts", contracts.len(), MAX_KEEPALIVE),
             Response::Deleted(receipts) => at_most("receipts", receipts.len(), MAX_RECEIPTS),
             Response::Refused(refusal) => refusal.validate(),
-            Response::Accepted(Accepted { addresses: list, extensions: more, .. }) => {
+            Response::Accepted(Accepted { addresses: list, pool, .. }) => {
                 addresses(list)?;
-                extensions(more)
+                pool.iter().try_for_each(|(_, name)| label("pool name", name))
             }
             Response::Snapshot(advertise) => advertise.validate(),
             Response::Published(published) => at_most("flavours", published.offers.len(), MAX_LIST as usize),
@@ -127,7 +129,18 @@ impl Refusal {
 impl Hello {
     fn validate(&self) -> Result<(), Refusal> {
         addresses(&self.addresses)?;
-        extensions(&self.extensions)
+        addresses(&self.outer_addresses)?;
+        self.name.iter().try_for_each(|name| word("node name", name))?;
+        at_most("known members", self.known_members.len(), MAX_KNOWN_MEMBERS)?;
+        for member in &self.known_members {
+            addresses(&member.addresses)?;
+            member.name.iter().try_for_each(|name| word("node name", name))?;
+        }
+        if let Some(roster) = &self.roster {
+            at_most("nodes in the roster", roster.users.len(), MAX_ROSTER)?;
+            at_most("limits in the roster", roster.limits.len(), MAX_ROSTER)?;
+        }
+        at_most("months of usage", self.usage.len(), MAX_SIGNED_MONTHS)
     }
 }
 
@@ -164,14 +177,23 @@ impl Filter {
             Self::Amount(_, Bounds::Between(low, high)) => low <= high,
             Self::Price(Bounds::Between(low, high)) => low.within(high) == Some(true),
             Self::Latency(Bounds::Between(low, high)) => low <= high,
-            Self::Amount(..) | Self::Price(_) | Self::Latency(_) => true,
+            Self::Gpu(GpuFilter::Memory(Bounds::Between(low, high))) => low <= high,
+            Self::Gpu(
+                GpuFilter::Driver(Bounds::Between(low, high)) | GpuFilter::Compute(Bounds::Between(low, high)),
+            ) => low <= high,
+            Self::Amount(..)
+            | Self::Price(_)
+            | Self::Latency(_)
+            | Self::Gpu(GpuFilter::Memory(_) | GpuFilter::Driver(_) | GpuFilter::Compute(_)) => true,
             Self::Word(field, test) => {
                 if let Field::Property(property) = field {
                     name("property name", property)?;
                 }
                 return test.validate();
             }
-            Self::Gpu(filter) => return word("filter on GPUs", &filter.to_string()),
+            Self::Gpu(GpuFilter::Model(test) | GpuFilter::Vendor(test) | GpuFilter::Share(test)) => {
+                return test.validate();
+            }
         };
         if in_order { Ok(()) } else { Err(malformed("a range", "ends before it begins")) }
     }

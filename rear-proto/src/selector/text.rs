@@ -18,7 +18,6 @@ use kernel::{Quantity, Resource, Span};
 use super::{Bounds, Field, Filter, MAX_FILTERS, MAX_TEXT, Selector, WordTest, print::is_bare};
 use crate::{
     gpu::{self, GpuFilter, ParseGpuError, Share, Vendor},
-    limits::MAX_WORD,
     price::CURRENCY_SIGNS,
 };
 
@@ -208,9 +207,6 @@ impl<'a> Reader<'a> {
                 )));
             }
         };
-        if filter.to_string().len() > MAX_WORD {
-            return Err(self.wrong(format!("a filter on GPUs can have at most {MAX_WORD} bytes")));
-        }
         Ok(filter)
     }
 

@@ -4,21 +4,29 @@ use std::collections::BTreeMap;
 
 use kernel::{ContractId, Digest, FlavourId, Key, QueryId, Span};
 use rear_proto::{
-    CapacityDigest,
+    CapacityDigest, Epoch,
     capacity::{DigestBuilder, Group, Words},
     contract::{Endorsement, Mode},
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
+    data::{DataOptions, DataStatus, DataTerms, Keep, StopOrder, VolumeState},
+    fabric::{
+        FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage, Report, ResourceOffer,
+        StatusUpdate, Undeploy, Undeployed,
+    },
+    lending::NoticeCause,
+    liqo::Obstacle,
     membership::Role,
     message::{
-        Accept, Accepted, Advertise, EndReason, Extensions, FeedAck, FeedOffer, Flavours, Hello, Join, Joined,
-        Keepalive, List, Partners, PoolReport, PublishedFlavours, PurchaseRequest, Refresh, Release, Renew, Request,
-        RequestMessage, Reserve, Response, ResponseMessage, Scope, Subscribe, Withdraw, Withdrawn,
+        Accept, Accepted, Access, Advertise, EndReason, FeedAck, FeedOffer, Flavours, Hello, Join, Joined, Keepalive,
+        KnownMember, List, Partners, PoolReport, PublishedFlavours, PurchaseRequest, Received, Refresh, Release, Renew,
+        Request, RequestMessage, Reserve, Response, ResponseMessage, Scope, Subscribe, Withdraw, Withdrawn,
     },
     partner::{DomainNames, PartnerState},
     refusal::{Code, Refusal},
     signed::Signed,
     story::{Action, Step, StepManager, StepNode},
-    workload::{Image, LogLine, Port, Restart, Status, Workload},
+    usage::{Month, UsageStatement},
+    user::Roster,
+    workload::{Cause, Deployment, LogLine, Port, Program, Reason, Restart, Status},
 };
 
 use super::*;
@@ -114,7 +122,8 @@ fn border_requests() -> Named<Request> {
                 credentials: supernode_credentials(),
                 descriptor: Some(descriptor()),
                 addresses: party(supernode().id()).addresses,
-                extensions: extensions(),
+                message: "hello".to_owned(),
+                pool: Some((kernel::FederationId([5; 32]), "campus".to_owned())),
             }),
         ),
         ("partners", Request::Partners(Partners { partners: states.map(partner).to_vec(), report: Some(report()) })),
@@ -171,17 +180,39 @@ pub fn request_messages() -> Named<RequestMessage> {
 }
 
 fn hello() -> Hello {
+    let member = KnownMember {
+        certificate: credentials(seller().id()).certificate,
+        addresses: party(seller().id()).addresses,
+        name: Some("server".to_owned()),
+    };
+    let user = "mira".parse().unwrap();
+    let roster = Roster { users: [(seller().id(), user)].into(), limits: [(user, resources("8", "16Gi", 100))].into() };
+    let usage = UsageStatement {
+        month: Month { year: 2026, number: 3 },
+        at: NOW,
+        by: (domain_key(), buyer().id()),
+        with: (kernel::DomainKey([9; 32]), supernode().id()),
+        used: Default::default(),
+    };
     Hello {
         credentials: Some(credentials(buyer().id())),
         descriptor: Some(descriptor()),
         addresses: party(buyer().id()).addresses,
         now: NOW,
-        extensions: Extensions::new(),
+        number: Some(Epoch { starts: 3, changes: 7 }),
+        is_unanswered: true,
+        known_members: vec![member],
+        name: Some("laptop".to_owned()),
+        outer_addresses: vec!["/dns/edge.example.org/tcp/7401".to_owned()],
+        roster: Some(Box::new(roster)),
+        access: Some(Access::Denied),
+        received: Some(Received { last: Some(Epoch { starts: 300, changes: 7 }) }),
+        usage: vec![Signed::new(usage, &buyer())],
     }
 }
 
 fn non_member() -> Hello {
-    Hello { credentials: None, descriptor: None, addresses: Vec::new(), now: NOW, extensions: Extensions::new() }
+    Hello { now: NOW, ..Hello::default() }
 }
 
 pub fn steps() -> Vec<Step> {
@@ -206,7 +237,7 @@ pub fn answers() -> Named<Response> {
         credentials: credentials(buyer().id()),
         descriptor: Some(descriptor()),
         peers: vec![party(seller().id())],
-        extensions: extensions(),
+        secret: Some([9; 32]),
     };
     let flavours = Flavours { flavours: flavours(), partial: true, silent: 2 };
     vec![
@@ -228,7 +259,7 @@ pub fn answers() -> Named<Response> {
                 credentials: supernode_credentials(),
                 descriptor: Some(descriptor()),
                 addresses: party(supernode().id()).addresses,
-                extensions: super::extensions(),
+                pool: Some((kernel::FederationId([5; 32]), "campus".to_owned())),
             }),
         ),
         ("noted", Response::Noted),
@@ -251,10 +282,10 @@ pub fn response_messages() -> Named<ResponseMessage> {
     answers().into_iter().map(|(name, answer)| (name, response(answer))).collect()
 }
 
-pub fn workload() -> Workload {
-    Workload {
+pub fn workload() -> Deployment {
+    Deployment {
         name: "web-1".to_owned(),
-        image: Image::Wasm { digest: Digest([25; 32]), size: 123_456 },
+        program: Program::Component { digest: Digest([25; 32]), size: 123_456, mounts: Default::default() },
         resources: resources("500m", "64Mi", 1),
         ports: vec![Port { name: "http".to_owned(), port: 80 }],
         args: vec!["--quiet".to_owned()],
@@ -262,37 +293,61 @@ pub fn workload() -> Workload {
         restart: Restart::OnFailure,
         wall: Some(Span::secs(60)),
         reach: vec!["example.org:443".to_owned()],
+        purpose: rear_proto::workload::Purpose::Other,
     }
+}
+
+pub fn status_report(status: Status) -> Report {
+    let sizes = |bytes| BTreeMap::from([("data".to_owned(), bytes)]);
+    let warnings = vec!["nearly full".to_owned()];
+    Report {
+        status,
+        data: DataStatus { state: Some(VolumeState::Present), used: sizes(7), capacities: sizes(8), warnings },
+    }
+}
+
+pub fn status_request(report: Report) -> FabricRequest {
+    let notice = Some((Span::secs(30), NoticeCause::Pause));
+    let eviction = Some("too loud".to_owned());
+    FabricRequest::Status(Box::new(StatusUpdate { workload: "web-1".to_owned(), report, notice, eviction }))
 }
 
 pub fn fabric_request_messages() -> Named<FabricRequestMessage> {
     let name = || "web-1".to_owned();
-    let status = |status| FabricRequest::Status { workload: name(), status };
-    let oci = Workload {
-        image: Image::Oci("docker.io/library/nginx:1.27".to_owned()),
+    let status = |status| status_request(status_report(status));
+    let options = DataOptions {
+        allowance: 1 << 30,
+        resumes: true,
+        stop_order: Some(StopOrder::new(Key([2; 16]), 2)),
+        application: "shop".parse().ok(),
+        burstable: [true, false, true].into_iter().collect(),
+        ..DataOptions::default()
+    };
+    let oci = Deployment {
+        program: Program::Container("docker.io/library/nginx:1.27".to_owned()),
         restart: Restart::Always,
         wall: None,
         ..workload()
     };
-    let service =
-        Workload { image: Image::Service { name: "postgres".to_owned(), extensions: extensions() }, ..workload() };
+    let service = Deployment { program: Program::Account { service: "postgres".to_owned() }, ..workload() };
     let requests = vec![
-        ("resource-request", FabricRequest::ResourceRequest { contract: ContractId([24; 16]) }),
-        ("deploy-wasm", FabricRequest::Deploy(workload())),
-        ("deploy-oci", FabricRequest::Deploy(oci)),
-        ("deploy-service", FabricRequest::Deploy(service)),
-        ("undeploy", FabricRequest::Undeploy { workload: name() }),
+        ("resource-request", FabricRequest::open(ContractId([24; 16]))),
+        ("deploy-wasm", FabricRequest::deploy(workload(), Default::default())),
+        ("deploy-oci", FabricRequest::deploy(oci, options)),
+        ("deploy-service", FabricRequest::deploy(service, Default::default())),
+        ("undeploy", FabricRequest::Undeploy(Undeploy { workload: name(), keep: Keep::Data, wants_log: false })),
         ("status-starting", status(Status::Starting)),
         ("status-running", status(Status::Running)),
         ("status-succeeded", status(Status::Succeeded)),
-        ("status-failed", status(Status::Failed { reason: "exit 1".into() })),
+        ("status-failed", status(Status::Failed { reason: Reason::new(Cause::Exited(1), "exit 1") })),
         ("status-backing-off", status(Status::BackingOff { reason: "exit 1".into(), delay: Span::secs(1) })),
         ("status-stopped", status(Status::Stopped)),
         ("logs", FabricRequest::Logs { workload: name(), from: 7, wait: Span::secs(10) }),
         ("close", FabricRequest::Close),
         ("returned", FabricRequest::Returned),
     ];
-    let message = |request| FabricRequestMessage { request, tell: true, extensions: extensions() };
+    let message =
+        |request| FabricRequestMessage { request, tell: true, version: Some(Epoch { starts: 1, changes: 2 }) };
     requests.into_iter().map(|(name, request)| (name, message(request))).collect()
 }
 
@@ -301,14 +356,29 @@ pub fn fabric_response_messages() -> Named<FabricResponseMessage> {
     let answers = vec![
         (
             "resource-offer",
-            FabricResponse::ResourceOffer { resources: resources("1", "1Gi", 1), runtimes: vec!["wasm".to_owned()] },
+            FabricResponse::ResourceOffer(Box::new(ResourceOffer {
+                resources: resources("1", "1Gi", 1),
+                runtimes: vec!["wasm".to_owned()],
+                data: Some(DataTerms { kept_for: Span::secs(60), is_there: true, becomes_overdue: true }),
+                longest_grace: Span::secs(30),
+                notice: None,
+                liqo: Some(Err(Obstacle::Relay)),
+            })),
         ),
-        ("deployed", FabricResponse::Deployed(Status::Starting)),
+        ("deployed", FabricResponse::Deployed(status_report(Status::Starting))),
         ("missing", FabricResponse::Missing(Digest([25; 32]))),
         ("logs", FabricResponse::Logs { lines: vec![line(7, false), line(8, true)], next: 9 }),
         ("done", FabricResponse::Done),
+        (
+            "undeployed",
+            FabricResponse::Undeployed(Undeployed {
+                used: [("data".to_owned(), 7)].into(),
+                lines: vec![line(7, false)],
+            }),
+        ),
         ("refused", FabricResponse::Refused(Refusal::new(Code::Closed, "the contract is over"))),
     ];
-    let response = |answer| FabricResponseMessage { answer, steps: steps(), extensions: extensions() };
+    let response =
+        |answer| FabricResponseMessage { answer, steps: steps(), version: Some(Epoch { starts: 1, changes: 2 }) };
     answers.into_iter().map(|(name, answer)| (name, response(answer))).collect()
 }

@@ -16,8 +16,8 @@ use rear_proto::{
         Aggregatable, Carbon, Domain, Epoch, Flavour, Hosting, K8Slice, Kind, Location, NetworkIntent, NetworkRules,
         Partitionable, Party, Policies, Properties, Sensor, Service, Vm,
     },
+    lending::{Closed, LendingTerms, NoticeCause},
     membership::{Certificate, Credentials, Descriptor, IssuerList, Revocation, Role, Token},
-    message::Extensions,
     partner::{PartnerRecord, PartnerState, PartnerToken},
     price::{Period, Price, Rate},
     published::Published,
@@ -65,11 +65,6 @@ pub fn resources(cpu: &str, memory: &str, pods: u64) -> Resources {
         pods: Quantity::units(pods),
         ..Resources::default()
     }
-}
-
-/// Extension fields as a later version might send them.
-pub fn extensions() -> Extensions {
-    BTreeMap::from([(7, vec![1, 2, 3])])
 }
 
 pub fn issuer_list() -> IssuerList {
@@ -172,6 +167,9 @@ pub fn flavour() -> Flavour {
         }),
         origin: FlavourId([8; 16]),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }
 
@@ -196,9 +194,17 @@ pub fn flavours() -> Vec<Flavour> {
     };
     let bare =
         Flavour { location: None, properties: Properties::default(), policies: Policies::default(), ..flavour() };
+    let lending = LendingTerms {
+        notice: Some(Span::secs(120)),
+        preemptible: resources("2", "4Gi", 2),
+        slots: resources("1", "1Gi", 1),
+        youngest: Some(NOW),
+        lendable: Some(resources("1", "2Gi", 4)),
+        closed: Some(Closed::new(NoticeCause::Hours, Some(NOW))),
+    };
     vec![
         flavour(),
-        Flavour { kind: Kind::Vm(vm), ..bare.clone() },
+        Flavour { kind: Kind::Vm(vm), lending, gpu_price_part: Some(750_000_000_000), ..bare.clone() },
         Flavour { kind: Kind::Service(service), ..bare.clone() },
         Flavour { kind: Kind::Sensor(sensor), ..bare },
     ]

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use kernel::{FlavourId, NodeId, Resources, Time};
 use manager_messages::{ClusterId, allocations::Lifetime};
-use rear_proto::{Epoch, flavour::Party, lending::LendingTerms, local::Candidate, price::Rate};
+use rear_proto::{Epoch, flavour::Party, local::Candidate, price::Rate};
 
 use super::{packing::PackingCost, setbacks::Source};
 
@@ -47,7 +47,7 @@ impl Attempt {
         let direct = is_of_domain && flavour.provider.node == flavour.owner;
         let source = Source::of(&flavour, is_of_domain);
         Self {
-            has_notice: !is_of_domain && LendingTerms::read(&flavour.properties).notice.is_some(),
+            has_notice: !is_of_domain && flavour.lending.notice.is_some(),
             packing: PackingCost::default(),
             seen,
             source,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use kernel::{NodeId, Quantity, Resources};
 use manager_messages::Site;
-use rear_proto::{Flavour, lending::LendingTerms};
+use rear_proto::Flavour;
 
 /// The need of one search, and the workloads that this node already has.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Packing {
     /// workloads.
     pub(crate) fn cost(&self, offer: &Flavour) -> PackingCost {
         let mut large = self.larger.iter().filter(|size| is_large(size, offer)).peekable();
-        let is_lent = LendingTerms::read(&offer.properties).notice.is_some();
+        let is_lent = offer.lending.notice.is_some();
         if !is_lent || large.peek().is_none() {
             return PackingCost::default();
         }

@@ -79,7 +79,7 @@ pub(crate) struct StandbyRound {
 
 impl Target {
     pub(crate) fn new(offer: &Flavour, is_own: bool, machine: Machine) -> Self {
-        let LendingTerms { notice, youngest, .. } = LendingTerms::read(&offer.properties);
+        let LendingTerms { notice, youngest, .. } = offer.lending;
         Self {
             machine,
             origin: offer.origin,
@@ -184,7 +184,7 @@ impl StandbyRound {
             (Outlook::Preempting, format!("borrowers' workloads are leaving {machine} to make room{notice}"))
         } else if !self.accepted.is_empty() {
             (Outlook::NextInLine, self.describe_turns())
-        } else if ordinary.code() == Code::Unavailable && !ordinary.is_eviction() {
+        } else if ordinary.code() == Code::Unavailable {
             // A closed lender only explains a lack of room. Any other refusal is more specific, and must not be hidden.
             (Outlook::Closed { left: self.reopens_in }, self.closure.clone()?)
         } else {

@@ -13,12 +13,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{RequestId, Resources, Time};
 use manager_messages::{Holder, SearchOptions, Site, ToOrchestrator};
-use rear_proto::{
-    Flavour, Selector,
-    lending::{Closed, LendingTerms},
-    limits::MAX_LIST,
-    local::Candidate,
-};
+use rear_proto::{Flavour, Selector, lending::Closed, limits::MAX_LIST, local::Candidate};
 
 use super::{
     Buyer,
@@ -120,7 +115,7 @@ impl Buyer {
         // start together don't get.
         let mut targets = self.own_machines(capacity, search, own);
         if search.standby.scope == Scope::All && search.options.siblings.is_zero() {
-            let open = lent.into_iter().filter(|candidate| terms(&candidate.flavour).closed.is_none()).collect();
+            let open = lent.into_iter().filter(|candidate| candidate.flavour.lending.closed.is_none()).collect();
             let mut lenders: Vec<_> = self.targets(capacity, search, open).chain(shared).collect();
             self.waitlists.skip_declined(cx.now, &search.selector.need(), &mut lenders);
             lenders.retain(|lender| !search.options.avoids(lender.site()));
@@ -144,7 +139,7 @@ impl Buyer {
     ) -> Packing {
         // A search that returns to its data has no choice between machines.
         let has_choice = search.data.is_none()
-            && offers.any(|offer| capacity.offers().is_of_domain(offer) && terms(offer).notice.is_some());
+            && offers.any(|offer| capacity.offers().is_of_domain(offer) && offer.lending.notice.is_some());
         let need = search.selector.need();
         if has_choice {
             Packing::new(self.me, need, self.requests.places(capacity))
@@ -184,7 +179,7 @@ impl Buyer {
 
     /// Returns whether an offer lacks room even without its guests, but has slots that belong to other nodes.
     fn needs_colleagues(&self, capacity: &Capacity, site: Site, offer: &Flavour, need: &Resources) -> bool {
-        let slots = terms(offer).slots;
+        let slots = offer.lending.slots;
         if slots.is_zero() || offer.without_guests().available.holds(need).is_ok() {
             return false;
         }
@@ -256,7 +251,7 @@ impl Buyer {
         offers.retain(|Candidate { flavour, .. }| {
             // If a lent offer looks free but has refused this search, guests may have filled it since it was reported.
             let was_tried = search.tried.contains(&(flavour.provider.node, flavour.id));
-            has_guests(flavour) || (was_tried && terms(flavour).notice.is_some())
+            has_guests(flavour) || (was_tried && flavour.lending.notice.is_some())
         });
         for candidate in &mut offers {
             candidate.flavour = candidate.flavour.without_guests();
@@ -289,7 +284,7 @@ impl Buyer {
 /// Returns the closure that ends first among the offers of lenders, with the name of that lender's domain.
 fn first_to_reopen(lent: &[Candidate]) -> Option<(Closed, &String)> {
     let closures = lent.iter().filter_map(|Candidate { flavour, .. }| {
-        let closed = terms(flavour).closed?;
+        let closed = flavour.lending.closed?;
         Some((closed, &flavour.domain.name))
     });
     closures.min_by_key(|(closed, _)| closed.until.unwrap_or(Time::MAX))
@@ -301,14 +296,10 @@ fn explain_full_lender(search: &Search, lent: &[Candidate]) -> Option<String> {
         return None;
     }
     let offer = &lent.first()?.flavour;
-    let is_full = terms(offer).notice.is_some() && offer.available.holds(&search.selector.need()).is_err();
+    let is_full = offer.lending.notice.is_some() && offer.available.holds(&search.selector.need()).is_err();
     if is_full { Some(format!("{} has no free capacity to lend right now", offer.domain.name)) } else { None }
 }
 
-pub(crate) fn terms(offer: &Flavour) -> LendingTerms {
-    LendingTerms::read(&offer.properties)
-}
-
 fn has_guests(offer: &Flavour) -> bool {
-    !terms(offer).preemptible.is_zero()
+    !offer.lending.preemptible.is_zero()
 }

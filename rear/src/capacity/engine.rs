@@ -80,7 +80,7 @@ impl Engine {
         }
 
         // Hide the lending terms, because a buyer would gain nothing by preempting the guests of a paused offer.
-        LendingTerms::default().write(&mut flavour.properties);
+        flavour.lending = LendingTerms::default();
         let has_data = allocations.parts_of(&flavour.id).any(|allocation| allocation.kept.is_some());
         if has_data { Some(Flavour { available: Resources::default(), ..flavour }) } else { None }
     }

@@ -13,6 +13,7 @@ use rear_proto::{
     Code, Epoch, Flavour, Refusal, Row, Table,
     flavour::{Domain, Party},
     gpu::{self, Device},
+    lending::LendingTerms,
     stub::Stub,
 };
 
@@ -139,6 +140,9 @@ impl Offers {
             location: offer.location.clone(),
             origin: origin(id),
             expires_in: offer.expires_in,
+            lending: LendingTerms::default(),
+            gpu_price_part: None,
+            stub: None,
         };
         if let Some(each) = offer.gpu_price {
             gpu::add_price(&mut flavour, each);

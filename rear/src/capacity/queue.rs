@@ -265,7 +265,7 @@ impl Queue {
         shown.slots = sum(slots.map(|slot| slot.resources));
 
         offered.available = available;
-        shown.write(&mut offered.properties);
+        offered.lending = shown;
         terms.announce_retention(&mut offered);
         if let Some(hours) = terms.hours_of(&offered) {
             manager_messages::hours::announce(&mut offered.properties, hours);

@@ -1,7 +1,7 @@
 //! Data that stays after its contract: for how long, and who may delete it.
 
 use manager_messages::{Keep, LeftData, Share};
-use rear_proto::{data::Deletion, stub::Stub};
+use rear_proto::data::Deletion;
 
 use super::*;
 
@@ -319,7 +319,7 @@ fn without_an_offer_only_the_owner_of_data_gets_a_contract_and_no_storage() {
             None => n.restart(),
         };
         assert!(out.iter().any(
-            |effect| matches!(effect, Effect::Discovery(ToDiscovery::OwnChanged(effect)) if Stub::of(effect).is_some())
+            |effect| matches!(effect, Effect::Discovery(ToDiscovery::OwnChanged(effect)) if effect.stub.is_some())
         ));
         check(&order(&mut n, allocation(1), &Customer::Foreign, part("1Gi")), "Denied(NotFound)");
         check(&order(&mut n, allocation(2), &Customer::Foreign, Resources::default()), "Denied(NotFound)");

@@ -102,6 +102,6 @@ impl Node {
     }
 
     fn shown_terms(&self) -> LendingTerms {
-        LendingTerms::read(&self.manager.flavours().next().unwrap().properties)
+        self.manager.flavours().next().unwrap().lending
     }
 }

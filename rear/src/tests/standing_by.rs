@@ -22,7 +22,7 @@ fn own(number: u8) -> Candidate {
         youngest: Some(Time(number.into())),
         ..LendingTerms::default()
     };
-    terms.write(&mut full.flavour.properties);
+    full.flavour.lending = terms;
     full.flavour.price.amount = Money(0);
     full
 }
@@ -151,9 +151,7 @@ fn only_an_owner_stands_by_for_several_replicas_and_only_if_all_would_fit() {
 #[test]
 fn a_closed_lender_gets_no_order_and_explains_the_wait() {
     let mut offer = lent(5);
-    let mut terms = LendingTerms::read(&offer.flavour.properties);
-    terms.closed = Some(Closed::new(NoticeCause::Pause, Some(NOW + Span::secs(3600))));
-    terms.write(&mut offer.flavour.properties);
+    offer.flavour.lending.closed = Some(Closed::new(NoticeCause::Pause, Some(NOW + Span::secs(3600))));
     let (asked, out) = search(&mut Node::new(Config::default()), standby(), &[offer], |_| true);
     assert!(asked.is_empty());
     assert_eq!(refusal_text(&out), "lab5 has paused lending for another 1h");
@@ -193,7 +191,7 @@ fn a_workload_that_prefers_a_firm_contract_does_not_pay_for_one() {
 fn vacant(offer: Candidate) -> Candidate {
     let mut flavour = offer.flavour.without_guests();
     let terms = LendingTerms { notice: Some(Span::secs(120)), ..LendingTerms::default() };
-    terms.write(&mut flavour.properties);
+    flavour.lending = terms;
     Candidate { flavour, ..offer }
 }
 
@@ -230,9 +228,7 @@ fn a_search_takes_no_free_room_on_a_reserved_machine_and_preempts_there_last() {
 #[test]
 fn a_small_workload_leaves_a_whole_machine_to_a_nodes_large_ones() {
     let mut gap = own(5);
-    let mut terms = LendingTerms::read(&gap.flavour.properties);
-    terms.preemptible.cpu = resources("1", "0").cpu;
-    terms.write(&mut gap.flavour.properties);
+    gap.flavour.lending.preemptible.cpu = resources("1", "0").cpu;
     for (running, whole, accepts, expected) in [
         ("cpu>=4", own(6), (|_| true) as fn(u8) -> bool, &[5][..]),
         ("cpu>=4", vacant(own(6)), |_| true, &[5]),
@@ -275,9 +271,7 @@ fn a_small_workload_joins_the_oldest_one() {
         buy_from(&mut n, 5);
         buy_from(&mut n, 6);
         let mut offers = [own(full), vacant(own(free))];
-        let mut terms = LendingTerms::read(&offers[0].flavour.properties);
-        terms.preemptible.cpu = resources("3", "0").cpu;
-        terms.write(&mut offers[0].flavour.properties);
+        offers[0].flavour.lending.preemptible.cpu = resources("3", "0").cpu;
         offers[1].flavour.available.cpu = resources("1", "0").cpu;
         assert_eq!(search(&mut n, standby(), &offers, |_| true).0[0], 5);
     }

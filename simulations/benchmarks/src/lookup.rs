@@ -68,7 +68,9 @@ struct Kept {
     expires: Time,
 }
 
-impl rear_proto::Record for Kept {}
+impl rear_proto::Record for Kept {
+    const VERSION: u16 = 2;
+}
 
 fn offer(n: u64) -> Flavour {
     let mut id = [0; 16];
@@ -105,6 +107,9 @@ fn offer(n: u64) -> Flavour {
         location: None,
         origin: FlavourId(id),
         expires_in: Span::secs(600),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     }
 }
 

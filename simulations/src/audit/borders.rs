@@ -11,7 +11,6 @@ use rear_proto::{
     message::{Advertise, FeedOffer, Refresh},
     operator::{Nodes, ZoneId},
     published::Published,
-    stub::Stub,
 };
 
 use super::{Checked, failed};
@@ -98,7 +97,7 @@ impl Borders {
                 match &response.answer {
                     Response::Flavours(found) => {
                         // A stub repeats an origin that the query has named, and shows nothing of its offer.
-                        let mut offers = found.flavours.iter().filter(|flavour| Stub::of(flavour).is_none());
+                        let mut offers = found.flavours.iter().filter(|flavour| flavour.stub.is_none());
                         offers.try_for_each(|flavour| self.check(world, node, viewer, flavour))
                     }
                     Response::Snapshot(snapshot) => self.check_offers(world, node, viewer, &snapshot.offers),

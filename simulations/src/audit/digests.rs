@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use kernel::{FlavourId, Resource, Resources, Span, Time};
 use rear_proto::{
     Flavour, Selector,
-    lending::LendingTerms,
     membership::Role,
     message::{List, Scope},
 };
@@ -141,5 +140,5 @@ impl Digests {
 
 /// Returns the free capacity that other domains may have.
 fn lendable(offer: &Flavour) -> Resources {
-    LendingTerms::read(&offer.properties).lendable.map_or(offer.available, |limit| offer.available.min(&limit))
+    offer.lending.lendable.map_or(offer.available, |limit| offer.available.min(&limit))
 }

@@ -6,16 +6,19 @@
 //! | file | purpose |
 //! |---|---|
 //! | `records.rs` | for each record, the steps from one version to the next |
-//! | `allocations.rs`, `intents.rs` | the steps that do more than append fields, with their old types |
+//! | `allocations.rs`, `intents.rs`, `interconnect.rs`, `subscriptions.rs`, `workloads.rs` | the steps that do more than append fields, with their old types |
 //! | `samples/` | rows of old versions, for the tests |
 //!
 //! A released step must keep its result. If a type that it uses changes, give the step a private copy of the old type.
 
 mod allocations;
 mod intents;
+mod interconnect;
 mod records;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
+mod workloads;
 
 use ledger::{
     Ledger, Opened, RewriteError,
@@ -66,7 +69,11 @@ fn changes(tables: &Tables) -> Result<Vec<Row>, RecordError> {
     let mut rows = Vec::new();
     for table in Table::ALL {
         for (key, value) in tables.iter(table.into()) {
-            rows.extend(current(table, key, value)?.map(|value| Row::put(table.into(), key, value)));
+            if records::is_outdated_cache(table, value) {
+                rows.push(Row::removed(table.into(), key));
+            } else if let Some(value) = current(table, key, value)? {
+                rows.push(Row::put(table.into(), key, value));
+            }
         }
     }
     Ok(rows)

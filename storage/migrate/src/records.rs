@@ -1,11 +1,9 @@
 //! The history of every record that has more than one version.
 
-use discovery::pulls::{Detail, Interval};
-use kernel::{DomainKey, FlavourId, Time};
-use rear_proto::{Selector, Table, wire::codec};
+use rear_proto::Table;
 
 use self::Step::{Append, Convert};
-use crate::{allocations, decode, intents};
+use crate::{allocations, intents, interconnect, subscriptions, workloads};
 
 /// The change from one version of a record to the next.
 pub(crate) enum Step {
@@ -39,9 +37,11 @@ pub(crate) fn steps(table: Table, key: &[u8]) -> &'static [Step] {
             Convert(intents::to_json),
         ],
         // A replica's exit, under the intent's id and the replica's index. The keys of logs are longer.
-        Table::Ended if key.len() == 18 => &[Append(1)],
+        Table::Ended if key.len() == 18 => &[Append(1), Convert(workloads::convert_exit)],
         // A job's own row, whose number follows those of its blocks of tasks.
-        Table::Tasks if key.ends_with(&[0xff; 4]) => &[Append(1), Append(1), Append(1), Append(2)],
+        Table::Tasks if key.ends_with(&[0xff; 4]) => {
+            &[Append(1), Append(1), Append(1), Append(2), Convert(workloads::convert_job)]
+        }
         Table::Flavours => &[Append(1), Append(1)],
         // Version 2 only changed the type Forwarding, of which version 1 never wrote a row.
         Table::Allocations => &[
@@ -55,20 +55,27 @@ pub(crate) fn steps(table: Table, key: &[u8]) -> &'static [Step] {
             Convert(allocations::await_upgrade),
         ],
         Table::Contracts | Table::Reservations => &[Append(2)],
-        Table::Workloads => &[Append(1), Append(2), Append(4), Append(1), Append(2), Append(2)],
+        Table::Workloads => {
+            &[Append(1), Append(2), Append(4), Append(1), Append(2), Append(2), Convert(workloads::convert_workload)]
+        }
         Table::Tokens => &[Append(1), Append(1)],
         // Version 3 replaced the optional loan by an enum whose first two variants have the same encoding.
         Table::Partners if key.starts_with(b"invite/") => &[Append(1), Append(0)],
-        Table::Interconnect if key.starts_with(b"edge/") => &[Append(1), Append(2)],
-        Table::Subscriptions => &[Convert(subscribe_to_all_flavours)],
+        Table::Interconnect if key.starts_with(b"edge/") => &[Append(1), Append(2), Convert(interconnect::link)],
+        Table::Interconnect if key == b"self" => &[Convert(interconnect::federator)],
+        Table::Interconnect if key.starts_with(b"zone/") => &[Convert(interconnect::zone)],
+        Table::Interconnect if key.starts_with(b"kept/") => &[Convert(interconnect::replica)],
+        Table::Interconnect if key.starts_with(b"keptdealing/") => &[Convert(interconnect::replicated_link)],
+        Table::Subscriptions => {
+            &[Convert(subscriptions::subscribe_to_all_flavours), Convert(subscriptions::unpack_gpu_filters)]
+        }
         // A subscription to a partner's library.
         Table::Library if key.starts_with(b"f") => &[Append(4)],
         _ => &[],
     }
 }
 
-/// Turns version 1 of a subscription to offers into version 2, which can name a single flavour.
-fn subscribe_to_all_flavours(bytes: &[u8]) -> Result<Vec<u8>, String> {
-    let (pull, answered): ((DomainKey, Selector, Interval, Detail), Option<Time>) = decode(bytes)?;
-    Ok(codec::encode(&(pull, None::<FlavourId>, answered)))
+/// Returns whether a row is an old version of a cached offer. It is dropped, because the node learns the offer again.
+pub(crate) fn is_outdated_cache(table: Table, value: &[u8]) -> bool {
+    table == Table::Candidates && value.starts_with(&1u16.to_le_bytes())
 }

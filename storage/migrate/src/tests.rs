@@ -47,27 +47,50 @@ fn samples_become_those_of_the_managers() {
     let old = [include_str!("samples/flavours.v1.hex"), include_str!("samples/flavours.v2.hex")];
     assert_samples(Table::Flavours, &[1; 16], &old, include_str!("../../../rear/src/tests/rows/flavours.v3.hex"));
 
-    let old = [include_str!("samples/edges.v1.hex"), include_str!("samples/edges.v2.hex")];
-    assert_samples(Table::Interconnect, b"edge/1", &old, include_str!("../../../federation/src/record/edges.v3.hex"));
+    let old = [
+        include_str!("samples/edges.v1.hex"),
+        include_str!("samples/edges.v2.hex"),
+        include_str!("samples/edges.v3.hex"),
+    ];
+    assert_samples(Table::Interconnect, b"edge/1", &old, include_str!("../../../federation/src/record/edges.v4.hex"));
 
-    let old = [include_str!("samples/subscriptions.v1.hex")];
+    let old = [include_str!("samples/subscriptions.v1.hex"), include_str!("samples/subscriptions.v2.hex")];
     assert_samples(
         Table::Subscriptions,
         &[1; 8],
         &old,
-        include_str!("../../../discovery/src/record/subscriptions.v2.hex"),
+        include_str!("../../../discovery/src/record/subscriptions.v3.hex"),
     );
 
-    let old = [include_str!("samples/ended.v1.hex")];
-    assert_samples(Table::Ended, &[1; 18], &old, include_str!("../../../orchestrator/src/record/ended.v2.hex"));
+    let old = [include_str!("samples/ended.v1.hex"), include_str!("samples/ended.v2.hex")];
+    assert_samples(Table::Ended, &[1; 18], &old, include_str!("../../../orchestrator/src/record/ended.v3.hex"));
 
-    let old = [include_str!("samples/workloads.v1.hex")];
+    let old = [include_str!("samples/workloads.v1.hex"), include_str!("samples/workloads.v7.hex")];
     assert_samples(
         Table::Workloads,
         &[1; 20],
         &old,
-        include_str!("../../../vfabric/src/provider/record/workloads.v7.hex"),
+        include_str!("../../../vfabric/src/provider/record/workloads.v8.hex"),
     );
+}
+
+#[test]
+fn a_subscription_keeps_its_filters_on_gpus() {
+    let subscription = |version, text: &str| {
+        let selector: rear_proto::Selector = text.parse().unwrap();
+        row(version, (DomainKey([3; 32]), selector, [0u8; 4]))
+    };
+    let packed = r#"property.tombolo-filter not in ("gpu-memory>=24Gi"), property.rack not in ("gpu-model=L4"),
+        property.tombolo-filter not in ("gpu-model in (L4, \"RTX 4090\")")"#;
+    let unpacked = r#"gpu-memory>=24Gi, property.rack not in ("gpu-model=L4"), gpu-model in (L4, "RTX 4090")"#;
+    assert_eq!(rewritten(Table::Subscriptions, &[1; 8], &subscription(2, packed)), subscription(3, unpacked));
+}
+
+#[test]
+fn only_old_cached_offers_are_dropped() {
+    let cached = |key: &str, version| Row::put(Table::Candidates.into(), key, row(version, "fields"));
+    let tables = in_memory(Tables::from_iter([cached("old", 1), cached("new", 2)])).unwrap();
+    assert_eq!(tables, Tables::from_iter([cached("new", 2)]));
 }
 
 #[test]
@@ -92,17 +115,17 @@ fn data_that_was_kept_is_not_deleted_at_the_end_of_its_period() {
 
 #[test]
 fn every_version_of_a_job_or_a_workload_gets_the_fields_that_it_lacks() {
-    let job = [5, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0];
-    for (version, lacking) in (1..).zip([5, 4, 3, 2]) {
+    let job = [6, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0];
+    for (version, lacking) in (1..).zip([5, 4, 3, 2, 0]) {
         let old = [&[version, 0], &job[2..job.len() - lacking]].concat();
         assert_eq!(rewritten(Table::Tasks, &[0xff; 20], &old), job);
     }
 
-    let workloads = include_str!("../../../vfabric/src/provider/record/workloads.v7.hex");
+    let workloads = include_str!("samples/workloads.v7.hex");
     let workload = hex::decode(workloads.lines().next().unwrap()).unwrap();
     for (version, lacking) in (1..).zip([12, 11, 9, 5, 4, 2]) {
         let old = [&[version, 0], &workload[2..workload.len() - lacking]].concat();
-        assert_eq!(rewritten(Table::Workloads, &[1; 20], &old), workload);
+        assert_eq!(rewritten(Table::Workloads, &[1; 20], &old), rewritten(Table::Workloads, &[1; 20], &workload));
     }
 }
 
@@ -135,7 +158,7 @@ fn other_records_of_the_same_tables_stay_as_they_are() {
         (Table::Ended, "0123456789abcdeflog/web"),
         (Table::Tasks, "0123456789abcdef\0\0\0\0"),
         (Table::Partners, "partner/1"),
-        (Table::Interconnect, "zone/1"),
+        (Table::Interconnect, "stake/1"),
         (Table::Library, "rmodel\0main"),
     ] {
         assert_eq!(current(table, key.as_bytes(), &row(1, "fields")), Ok(None), "{table:?}");

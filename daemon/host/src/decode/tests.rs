@@ -3,7 +3,7 @@
 
 use kernel::{DomainKey, FlavourId, Key, Quantity, Resources, Span, Time};
 use rear_proto::{
-    Extensions, Signable, Signer,
+    Signable, Signer,
     contract::{EndorsedKey, TunnelKey},
     flavour::{Domain, Epoch, Flavour, K8Slice, Kind, Party, Policies, Properties},
     membership::{Certificate, Role},
@@ -31,7 +31,7 @@ fn travelled<T: Signable>(bytes: &[u8], signature: &[u8; 64]) -> Signed<T> {
 
 /// Returns a signed value whose bytes can't be decoded.
 fn garbage<T: Signable>() -> Signed<T> {
-    travelled(&[7; 100], &[0; 64])
+    travelled(&[7; 10], &[0; 64])
 }
 
 /// Returns the same value with an invalid signature.
@@ -92,6 +92,9 @@ fn published() -> Signed<Published> {
         location: None,
         origin: FlavourId([8; 16]),
         expires_in: Span::secs(60),
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     };
     let viewer = DomainKey([5; 32]);
     let at = Time(1);
@@ -109,14 +112,13 @@ fn record(list: Signed<IssuerList>, descriptor: Option<Signed<Descriptor>>) -> P
 }
 
 fn hello(credentials: Option<Credentials>, descriptor: Option<Signed<Descriptor>>) -> Hello {
-    Hello { credentials, descriptor, addresses: Vec::new(), now: Time(1), extensions: Extensions::new() }
+    Hello { credentials, descriptor, now: Time(1), ..Hello::default() }
 }
 
 fn accept(credentials: Credentials, descriptor: Option<Signed<Descriptor>>) -> Request {
     let secret = [1; 16];
     let addresses = Vec::new();
-    let extensions = Extensions::new();
-    Request::Accept(Accept { secret, credentials, descriptor, addresses, extensions })
+    Request::Accept(Accept { secret, credentials, descriptor, addresses, message: String::new(), pool: None })
 }
 
 fn partners(partners: Vec<PartnerRecord>) -> Request {
@@ -202,8 +204,7 @@ fn requests_without_readable_signers_are_malformed() {
 fn responses_without_readable_signers_are_malformed() {
     let accepted = |credentials, descriptor| {
         let addresses = Vec::new();
-        let extensions = Extensions::new();
-        Response::Accepted(Accepted { credentials, descriptor, addresses, extensions })
+        Response::Accepted(Accepted { credentials, descriptor, addresses, pool: None })
     };
     check(answered(accepted(credentials(), Some(descriptor()))), "ok");
     check(answered(accepted(credentials(), Some(garbage()))), "Malformed");

@@ -23,6 +23,7 @@ use federation::WarningKind;
 use orchestrator::intent::Ability;
 use rear_proto::{
     Code,
+    lending::Closed,
     membership::{Role, Token},
     partner::PartnerToken,
 };
@@ -38,7 +39,7 @@ use crate::cli::{
     cells::Cell as _,
     client::{Client, response},
     exit::WrongUsage,
-    output::facts::{capacity, fact, lending_terms, prices},
+    output::facts::{capacity, fact, prices},
     terminal,
 };
 
@@ -172,13 +173,14 @@ async fn describe_loan(
     }
     let has_own = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty() || node.status.members > 1;
     let free = offers.iter().map(|offer| offer.available.0).max_by_key(|free| (free.gpu, free.cpu)).unwrap_or_default();
-    let amounts = match offers.iter().find_map(|offer| lending_terms(offer).closed) {
+    let closed = offers.iter().find_map(|offer| Some(Closed::new(offer.closed_reason?, offer.resumes_at)));
+    let amounts = match closed {
         _ if !is_busy => capacity(&free, &offers),
         Some(closed) => format!("nothing yet: {}", closed.sentence(&name, clock::wall())),
         None => format!("nothing yet: {name} has no free capacity right now"),
     };
     terminal::print_line(&fact("borrows", &format!("{amounts}\n{}", prices(&offers))))?;
-    if let Some(notice) = offers.iter().filter_map(|offer| lending_terms(offer).notice).min() {
+    if let Some(notice) = offers.iter().filter_map(|offer| offer.notice).min() {
         let text = format!(
             "of {notice} for your workloads to save their work and shut down when the owner needs the machine back"
         );

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use daemon::api::schema::Flavour;
 use kernel::Resources;
-use rear_proto::{Money, flavour::Properties, lending::LendingTerms};
+use rear_proto::Money;
 
 use crate::cli::{
     cells::{Cell as _, size},
@@ -25,10 +25,6 @@ pub(crate) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
         models => format!(", gpu {} ({})", amounts.gpu, models.cell()),
     };
     format!("cpu {}, memory {}{gpus}", amounts.cpu, size(amounts.memory.to_units()))
-}
-
-pub(crate) fn lending_terms(offer: &Flavour) -> LendingTerms {
-    LendingTerms::read(&Properties { additional: offer.properties.additional.clone(), ..Properties::default() })
 }
 
 /// Describes the prices of offers, each with the capacity that it is for.

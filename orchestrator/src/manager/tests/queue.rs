@@ -68,6 +68,9 @@ pub(super) fn offering(runtimes: &str, total: u64, free: u64, limit: Option<u64>
         price: Price { amount: rate().amount, currency: rate().currency, period: Period::Hour, priced: Vec::new() },
         location: None,
         expires_in: DAY,
+        lending: Default::default(),
+        gpu_price_part: None,
+        stub: None,
     };
     let limit = Some(limit.map_or(Quota::whole().limit, cores));
     let offer = Offer { flavour, round_trip_ms: None, limit, used: Resources::default() };
@@ -89,7 +92,7 @@ fn survey_tells_an_owner_that_preemption_would_not_free_the_storage() {
     let flavour = &mut provider.offers[0].flavour;
     flavour.available.storage = kernel::Quantity::ZERO;
     let terms = rear_proto::lending::LendingTerms { youngest: Some(kernel::Time(0)), ..Default::default() };
-    terms.write(&mut flavour.properties);
+    flavour.lending = terms;
     survey(&mut harness, &[provider]);
     let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
     assert!(problem.contains("volumes aren't deleted to make room"), "{problem}");

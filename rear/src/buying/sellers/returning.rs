@@ -8,12 +8,10 @@ use std::collections::BTreeMap;
 use kernel::{Quantity, Resources};
 use rear_proto::{
     Code, Flavour, Refusal,
-    lending::LendingTerms,
     local::Candidate,
     partition,
     price::{Money, Rate},
     selector::Match,
-    stub::Stub,
 };
 
 use super::Sellers;
@@ -32,7 +30,7 @@ impl Sellers {
         candidates: Vec<Candidate>,
     ) -> Vec<(Candidate, Match)> {
         let (stubs, mut paths): (Vec<_>, Vec<_>) =
-            candidates.into_iter().partition(|candidate| Stub::of(&candidate.flavour).is_some());
+            candidates.into_iter().partition(|candidate| candidate.flavour.stub.is_some());
 
         // Choose each partition first. Then show the whole offer as available, or the ranking would drop a full offer.
         let mut fits = BTreeMap::new();
@@ -66,10 +64,10 @@ impl Sellers {
 impl Search {
     /// Notes facts about the offer with the data, which may later explain a failure or decide a probe.
     pub(crate) fn note_offers(&mut self, candidates: &[Candidate]) {
-        self.stub = candidates.iter().find_map(|candidate| Stub::of(&candidate.flavour));
+        self.stub = candidates.iter().find_map(|candidate| candidate.flavour.stub);
 
         let Some(probe) = &mut self.probe else { return };
-        let offers = candidates.iter().filter(|candidate| Stub::of(&candidate.flavour).is_none());
+        let offers = candidates.iter().filter(|candidate| candidate.flavour.stub.is_none());
         let Some(Candidate { flavour: latest, .. }) = offers.max_by_key(|candidate| candidate.seen) else { return };
         probe.reclaimable = Probe::reclaimable(latest);
 
@@ -105,7 +103,7 @@ impl Search {
 
 /// Returns whether an offer has no room for a collector, but would run one anyway.
 fn is_full_lender(flavour: &Flavour, need: &Resources) -> bool {
-    LendingTerms::read(&flavour.properties).notice.is_some()
+    flavour.lending.notice.is_some()
         && !flavour.properties.is_from_cluster()
         && !partition::covering(flavour, need).is_ok_and(|part| shows_room_for(flavour, &part))
 }

@@ -12,7 +12,6 @@ use orchestrator::{
 };
 use rear_proto::{
     Code, Flavour, Selector,
-    lending::LendingTerms,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
 };
 
@@ -294,7 +293,7 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
     };
     let offer = offers.iter().find(is_busy)?;
     let start = if replicas.has_given_up { "submit it again" } else { "wait: the workload will start" };
-    if offer.is_lent && LendingTerms::read(&offer.terms.flavour.properties).closed.is_some() {
+    if offer.is_lent && offer.terms.flavour.lending.closed.is_some() {
         return Some(format!("{start} when {} resumes lending", offer.place));
     }
     if !offer.is_lent && offer.terms.lacks_storage_despite_preemption(selector) {

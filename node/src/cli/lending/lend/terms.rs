@@ -10,7 +10,7 @@ use rear_proto::{Kind, Money, library, price};
 use crate::cli::{
     cells::{self, Cell},
     output::{
-        facts::{capacity, lending_terms, prices},
+        facts::{capacity, prices},
         guests,
     },
     process::settings::Settings,
@@ -129,7 +129,7 @@ pub(super) fn availability(lending: Option<&LendingStatus>, offers: &[Flavour]) 
     let offers = || offers.iter().filter(|offer| offer.characteristics.runtimes.is_some());
     let is_priced = |offer: &Flavour| offer.price.rate.amount != Money(0);
     let chosen = lending.and_then(|lending| lending.notice);
-    let notice = offers().map(|offer| lending_terms(offer).notice).max().unwrap_or(chosen);
+    let notice = offers().map(|offer| offer.notice).max().unwrap_or(chosen);
     let place = if lending.is_some() { "" } else { " on that machine" };
     let firm = "when the borrower's workloads end";
     let mut returns = match (notice, offers().any(is_priced)) {
