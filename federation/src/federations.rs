@@ -29,6 +29,7 @@ use crate::{
 
 pub(crate) use admission::Undecided;
 pub(crate) use decisions::ActionOutcome;
+pub(crate) use introductions::with_best_addresses;
 pub use pools::MAX_POOL_MEMBERS;
 use sync::SyncExchange;
 

@@ -10,7 +10,6 @@
 use kernel::{NodeId, Time};
 use rear_proto::{
     Request, Row, Signed, Signer,
-    extensions::{Extended as _, joined::SECRET},
     flavour::{Domain, Party},
     local::DomainSecret,
     membership::{Certificate, Credentials, CredentialsError, Descriptor, IssuerList, Role, Token},
@@ -151,7 +150,7 @@ pub(crate) fn secret_from(role: Role, joined: &Joined) -> Option<DomainSecret> {
     if role != Role::Supernode {
         return None;
     }
-    joined.get(SECRET).map(DomainSecret)
+    joined.secret.map(DomainSecret)
 }
 
 /// Signs a certificate.

@@ -30,12 +30,13 @@ use std::collections::BTreeMap;
 use kernel::{DomainKey, Time};
 use rear_proto::operator::{Federator, Zone, ZoneId};
 
-pub use certificates::{CertificateFacts, Certificates, PresentedCertificate, RenewalProof};
+pub use certificates::{PresentedCertificate, RenewalProof};
 pub use changes::ContractLookup;
 pub(crate) use federation_zones::FederationShares;
 pub use http_partner::{GatewayReport, HttpMessage, HttpPartner, HttpRequest, Notification};
 pub use obstacle::{CommandError, Obstacle, Side};
 pub use partner_link::{PartnerContact, PartnerLink, Phase, Role, StatementOutcome};
+pub use rear_proto::operator::CertificateFacts;
 
 /// Returns the local name of a partner, as configurations and commands use it: in lower case, and with hyphens instead
 /// of underscores.

@@ -28,9 +28,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::{ClockCorrection, NodeId, OutgoingRequestId, RateLimit, Rng, Time, Wake};
 use manager_messages::{PartnerUsage, ToContract, ToFederation};
-use rear_proto::{
-    Refusal, Request, Response, Signer, extensions::Extended as _, membership::Role, partner::PartnerState,
-};
+use rear_proto::{Refusal, Request, Response, Signer, membership::Role, partner::PartnerState};
 
 use crate::{
     config::Config,
@@ -46,7 +44,7 @@ use crate::{
     reports::Reports,
     timers::{RoundLimit, Timer},
     view::view,
-    zones::{Offer, Receipts, Successions, Task, USAGE, Zones},
+    zones::{Offer, Receipts, Successions, Task, Zones},
 };
 
 pub use authorise::LibraryReader;
@@ -249,7 +247,7 @@ impl Manager {
                 Task::Sign(ticket) => {
                     for (node, statements) in self.receipts.sign_changes(view!(self), cx.now, ticket, usage) {
                         let mut hello = self.hello(cx.now, &node);
-                        hello.set(USAGE, &statements);
+                        hello.usage = statements;
                         self.env.send_request(cx, PendingRequest::Usage, self.peers.party(node), Request::Hello(hello));
                     }
                     self.receipts.end_round(cx, &mut self.env, usage);

@@ -41,7 +41,6 @@ pub(crate) use member_table::Member;
 use member_table::MemberTable;
 pub(crate) use members::Proof;
 pub use names::is_node_name;
-pub(crate) use peer_exchange::MAX_MEMBERS;
 pub(crate) use renewal::half_life;
 use restore::Restored;
 pub use rosters::Rosters;

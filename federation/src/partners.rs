@@ -28,7 +28,7 @@ use rear_proto::{
 
 use crate::{config::Config, domain_trust::DomainTrust, timers::RoundLimit};
 
-pub(crate) use foreign_nodes::{ForeignNode, HAS_ENDED, NodeChange};
+pub(crate) use foreign_nodes::{ForeignNode, NodeChange};
 pub(crate) use invitations::{Invitations, is_reply, reconnection_secret, reply_secret};
 pub(crate) use requests::{PartnerRequest, is_wanted};
 pub use requests::{PartnerRequestView, PartnerRequests};

@@ -64,8 +64,8 @@ pub(crate) struct Peer {
     pub(crate) unanswered: u32,
     /// The number of the peer's run, from its HELLO.
     run: Option<u32>,
-    /// The run and the sequence number of the peer's latest HELLO, as the bytes that it sent.
-    last_hello: (Vec<u8>, Vec<u8>),
+    /// The number of the peer's latest HELLO.
+    last_hello: rear_proto::Epoch,
     /// Whether the peer has been sent the members that this node knows.
     sent_members: bool,
     /// The number of PARTNERS messages in a row that the peer hasn't acknowledged.

@@ -4,32 +4,14 @@
 //! sums, and the smaller of the two figures counts as agreed. A receipt contains everything that is needed to verify
 //! it.
 
-use kernel::{DomainKey, NodeId, Time};
-pub use manager_messages::{Hours, Month, MonthlyUse};
+pub use rear_proto::usage::{Hours, Month, MonthlyUse, UsageStatement};
 use rear_proto::{
-    Signable, Signed,
+    Signed,
     flavour::Domain,
     membership::{Credentials, Role},
     price::Money,
 };
 use serde::{Deserialize, Serialize};
-
-/// The sums of one supernode.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UsageStatement {
-    pub month: Month,
-    /// When the sums were taken and signed.
-    pub at: Time,
-    /// The signer's domain, and the signer.
-    pub by: (DomainKey, NodeId),
-    /// The partner, and its supernode.
-    pub with: (DomainKey, NodeId),
-    pub used: MonthlyUse,
-}
-
-impl Signable for UsageStatement {
-    const TAG: &'static str = "tombolo usage 1";
-}
 
 /// The signed statements of both sides, each with the proof that its signer was a supernode of its domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

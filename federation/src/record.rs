@@ -9,7 +9,7 @@ use rear_proto::{
     governance::GovernanceMessage,
     local::DomainSecret,
     membership::{Certificate, Credentials, Descriptor, Role},
-    operator::{Description, Federator, ManagedState, PartnerLinkState, Zone, ZoneId},
+    operator::{Federator, ManagedState, PartnerLinkState, Zone, ZoneId},
     partner::{DomainNames, PartnerRecord},
     record::{decode, encode},
     user::UserName,
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     governance::EndedFederation,
-    interconnect::{Certificates, FederationShares, PartnerLink},
+    interconnect::{FederationShares, PartnerLink},
     quota_use::QuotaUse,
 };
 
@@ -99,8 +99,12 @@ pub(crate) struct ReplicatedLinkRecord {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct FenceRecord {}
 
-impl Record for ReplicaRecord {}
-impl Record for ReplicatedLinkRecord {}
+impl Record for ReplicaRecord {
+    const VERSION: u16 = 2;
+}
+impl Record for ReplicatedLinkRecord {
+    const VERSION: u16 = 2;
+}
 impl Record for FenceRecord {}
 
 /// Creates or deletes the row of another supernode's zones and partners.
@@ -120,7 +124,7 @@ pub(crate) fn fence(supernode: &NodeId, record: Option<&FenceRecord>) -> Row {
 }
 
 pub(crate) fn partner_link(partner: &DomainKey, link: Option<&PartnerLink>) -> Row {
-    interconnect(PARTNER_LINK, partner.as_bytes(), link.map(PartnerLinkRecord::new).as_ref())
+    interconnect(PARTNER_LINK, partner.as_bytes(), link)
 }
 
 pub(crate) fn zone(id: &ZoneId, zone: Option<&Zone>) -> Row {
@@ -183,49 +187,20 @@ pub(crate) fn lapsed(node: &NodeId, user: Option<UserName>) -> Row {
     row(Table::Membership, LAPSED, node.as_bytes(), user.map(|user| LapsedRecord { user }).as_ref())
 }
 
-/// A partner link.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct PartnerLinkRecord {
-    pub(crate) link: PartnerLink,
-    /// The partner's name as the operator wrote it when planning the partner, if that differs from the local name.
-    pub(crate) written_name: Option<String>,
-    /// The certificates of a partner that speaks HTTP.
-    pub(crate) certificates: Option<Certificates>,
-    /// The description with which the operator has planned the partner.
-    pub(crate) planned_description: Option<Box<Description>>,
-}
-
-impl PartnerLinkRecord {
-    pub(crate) fn new(link: &PartnerLink) -> Self {
-        Self {
-            link: link.clone(),
-            written_name: link.written_name.clone(),
-            certificates: link.web().map(|web| web.certificates.clone()),
-            planned_description: link.planned_description.clone(),
-        }
-    }
-
-    pub(crate) fn into_link(self) -> PartnerLink {
-        let mut link = self.link;
-        link.written_name = self.written_name;
-        link.planned_description = self.planned_description;
-        if let Some(web) = &mut link.web {
-            web.certificates = self.certificates.unwrap_or_default();
-        }
-        link
-    }
-}
-
 /// A governance message: a proposal, a vote, a decision or a contradiction.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct GovernanceRecord {
     pub(crate) minute: GovernanceMessage,
 }
 
-impl Record for FederatorRecord {}
-impl Record for ZoneRecord {}
-impl Record for PartnerLinkRecord {
-    const VERSION: u16 = 3;
+impl Record for FederatorRecord {
+    const VERSION: u16 = 2;
+}
+impl Record for ZoneRecord {
+    const VERSION: u16 = 2;
+}
+impl Record for PartnerLink {
+    const VERSION: u16 = 4;
 }
 impl Record for QuotaUse {}
 impl Record for GovernanceRecord {}
@@ -466,7 +441,7 @@ mod tests {
 
     #[test]
     fn stored_rows_keep_their_encoding() {
-        stay::<PartnerLinkRecord>(Table::Interconnect, include_str!("record/edges.v3.hex"));
+        stay::<PartnerLink>(Table::Interconnect, include_str!("record/edges.v4.hex"));
         stay::<QuotaUse>(Table::Interconnect, include_str!("record/stakes.v1.hex"));
         stay::<EndedFederation>(Table::Governance, include_str!("record/forgotten.v1.hex"));
     }

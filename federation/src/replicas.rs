@@ -25,7 +25,7 @@ use rear_proto::{
 };
 
 use crate::{
-    interconnect::{HttpPartner, Interconnect},
+    interconnect::Interconnect,
     membership::OwnDomain,
     messages::{Context, Effect, not_a_member},
     record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord},
@@ -280,7 +280,7 @@ impl Replicas {
 /// partner's statement, and how often the certificates of an HTTP partner have changed.
 fn link_version(link: &PartnerLinkState) -> (Epoch, Option<Epoch>, Option<u64>) {
     let their_number = link.theirs.as_ref().map(|theirs| theirs.number);
-    let certificate_changes = HttpPartner::replicated(&link.ours).map(|web| web.certificates.changes());
+    let certificate_changes = link.web.as_ref().map(|web| web.certificates.changes);
     (link.ours.number, their_number, certificate_changes)
 }
 

@@ -34,7 +34,7 @@ use crate::{
 pub(crate) use commands::{DONE, NextStep, OwnContracts};
 use links::StatementDelivery;
 pub use receipts::Receipts;
-pub(crate) use receipts::{Offer, Task, USAGE};
+pub(crate) use receipts::{Offer, Task};
 use replication::Replication;
 pub(crate) use successions::Successions;
 pub use terms::{is_loan_name, loan_zone};

@@ -4,7 +4,7 @@ use crate::common::*;
 use federation::{Config, Input, messages::FederationRequest};
 use kernel::{NodeId, Span};
 use rear_proto::{
-    Extensions, Response, Signed,
+    Response, Signed,
     flavour::Party,
     membership::{Credentials, Descriptor, Role},
     message::Hello,
@@ -155,7 +155,8 @@ fn supernode_removed_by_its_domain_loses_partner_access() {
         credentials: old.credentials.clone().unwrap(),
         descriptor: old.descriptor.clone(),
         addresses: Vec::new(),
-        extensions: Extensions::new(),
+        message: String::new(),
+        pool: None,
     };
     assert!(matches!(net.send(12, 1, FederationRequest::Accept(Box::new(accept))), Response::Refused(_)));
 }
@@ -203,16 +204,16 @@ fn only_certified_partner_supernodes_are_admitted() {
         // Node 12 is in the partner's description. The others learn no more than any stranger.
         if from != 12 {
             assert!(answer.addresses.is_empty(), "{what}");
-            assert!(answer.extensions.is_empty(), "{what}");
+            assert_eq!((answer.number, answer.access, answer.received), (None, None, None), "{what}");
         }
     }
     assert!(net.events.iter().all(|(n, event)| *n != 1 || !event.starts_with("up")), "{:?}", net.events);
     assert_eq!(net.views(1), ["beta On theirs on: 11* 12"]);
     let answer = send_hello(&mut net, 12, 1, &twelve);
     assert!(is_partner(&net, 1, 12));
-    assert_eq!((answer.addresses, answer.extensions.get(&4)), (addresses(1), Some(&vec![1])));
-    assert!(answer.extensions.contains_key(&2), "the response names no plain nodes");
-    assert!(!answer.extensions.contains_key(&1), "the response names no plain nodes");
+    assert_eq!((answer.addresses, answer.access), (addresses(1), Some(rear_proto::message::Access::Granted)));
+    assert!(answer.number.is_some());
+    assert!(answer.known_members.is_empty(), "the response names no plain nodes");
 }
 
 #[test]
@@ -251,9 +252,9 @@ fn demoted_partner_supernode_loses_access() {
 #[test]
 fn restarted_partner_is_announced_again() {
     let mut net = Net::partners();
-    let mut say_instance = |instance: u8| {
+    let mut say_instance = |instance: u32| {
         let mut hello = net.hello_of(11);
-        hello.extensions.insert(2, vec![0, 0, 0, instance]);
+        hello.number = Some(rear_proto::Epoch { starts: instance, changes: 0 });
         net.events.clear();
         send_hello(&mut net, 11, 1, &hello);
         net.take_events(1)
@@ -276,10 +277,6 @@ fn invalid_partner_messages_are_ignored() {
     let by_no_issuer = Signed::new(forged, &signer(12));
     for descriptor in [by_another, by_no_issuer] {
         let hello = Hello { descriptor: Some(descriptor), ..good.clone() };
-        send_hello(&mut net, 11, 1, &hello);
-    }
-    for value in [vec![], vec![3], vec![1, 1], vec![0; 4096]] {
-        let hello = Hello { extensions: Extensions::from([(4, value.clone()), (2, value)]), ..good.clone() };
         send_hello(&mut net, 11, 1, &hello);
     }
     assert_eq!(net.views(1), ["beta On theirs on: 11* 12"]);

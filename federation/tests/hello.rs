@@ -4,7 +4,7 @@ use crate::common;
 use crate::common::*;
 use federation::{Config, Input, messages::FederationRequest};
 use kernel::Span;
-use rear_proto::{Code, Extensions, Response, flavour::Party, membership::Role, message::Hello};
+use rear_proto::{Code, Response, flavour::Party, membership::Role, message::Hello};
 
 #[test]
 fn members_connect_and_are_announced_once() {
@@ -40,9 +40,9 @@ fn a_member_was_heard_until_its_connection_ended() {
 fn restarted_member_is_announced_again_without_disconnect() {
     let mut net = Net::domain(2);
     net.connect(1, 2);
-    let mut say_instance = |instance: u8| {
+    let mut say_instance = |instance: u32| {
         let mut hello = net.hello_of(2);
-        hello.extensions.insert(2, vec![0, 0, 0, instance]);
+        hello.number = Some(rear_proto::Epoch { starts: instance, changes: 0 });
         net.events.clear();
         net.send(2, 1, FederationRequest::Hello(Box::new(hello)));
         net.take_events(1)
@@ -217,7 +217,7 @@ fn invalid_input_is_ignored() {
     }
     let mut hello = net.hello_of(2);
     hello.addresses = vec!["y".repeat(300), String::new(), "/ip4/1.1.1.1/tcp/1".to_owned()];
-    hello.extensions = Extensions::from([(9, vec![1])]);
+    hello.name = Some("not a name".to_owned());
     net.send(2, 1, FederationRequest::Hello(Box::new(hello)));
     let view = net.nodes[&1].manager.members().next().unwrap();
     assert_eq!(view.addresses, ["/ip4/1.1.1.1/tcp/1"]);

@@ -32,7 +32,6 @@ fn planned() -> Net {
         mcc: None,
         mnc: Vec::new(),
         locator: None,
-        extensions: Default::default(),
     };
     net.done(1, OperatorCommand::Describe(description));
     net.done(1, plan("https://192.0.2.1"));
@@ -103,7 +102,7 @@ fn another_address_is_tried_at_once_and_after_a_restart() {
     assert_eq!(net.notifications[0].1.web.address, "https://192.0.2.2");
 }
 
-/// Returns a certificate whose chain has the greatest size, and so needs several extensions.
+/// Returns a certificate whose chain has the greatest size.
 fn certificate(number: u8) -> PresentedCertificate {
     let content = [number; 32];
     let key = [number; 32];

@@ -9,7 +9,7 @@ use federation::interconnect::{CommandError, ContractLookup, Interconnect, Obsta
 use kernel::{ContractId, DomainKey, NodeId, Quantity, Resources};
 use proptest::prelude::*;
 use rear_proto::{
-    Epoch, Extensions, Refusal,
+    Epoch, Refusal,
     operator::{Federator, Nodes, Quota, Statement, Zone, ZoneGrant, ZoneId, ZoneInfo, ZoneRequestNumber},
 };
 
@@ -45,7 +45,6 @@ fn zone(n: usize) -> Zone {
         locality: None,
         country: Some("IT".parse().unwrap()),
         nodes: 3,
-        extensions: Extensions::new(),
     };
     Zone { info, nodes: Nodes::Listed(BTreeSet::from([NodeId([9; 32])])) }
 }
@@ -58,7 +57,6 @@ fn federator(name: &str, mcc: &str) -> Federator {
         mcc: Some(mcc.to_owned()),
         mnc: vec!["01".to_owned()],
         locator: None,
-        extensions: Extensions::new(),
     }
 }
 

@@ -72,7 +72,7 @@ fn members_keep_dialling_the_inner_addresses() {
 #[test]
 fn a_supernode_tells_partners_no_more_outer_addresses_than_it_tells_issuers() {
     let mut net = net();
-    let outer_addresses = (0..16).flat_map(outer).collect();
+    let outer_addresses = (0..17).flat_map(outer).collect();
     net.found_as(BETA, "beta", Role::Supernode, Config { outer_addresses, ..Config::default() });
-    assert_eq!(net.partner_invite(BETA, "alpha", Span::secs(60)).unwrap().inviter.addresses.len(), 15);
+    assert_eq!(net.partner_invite(BETA, "alpha", Span::secs(60)).unwrap().inviter.addresses.len(), 16);
 }

@@ -10,7 +10,7 @@ use federation::{
 use kernel::{AllocationId, ContractId, Manager as _, Quantity, Resources, Span, Ticket};
 use manager_messages::{OrderRoute, QuotaOrder, ToFederation};
 use rear_proto::{
-    Code, Extensions, Refusal, Request,
+    Code, Refusal, Request,
     operator::{Federator, Nodes, Quota, Zone, ZoneId, ZoneInfo},
 };
 
@@ -19,16 +19,7 @@ pub(crate) fn zone_id(n: u8) -> ZoneId {
 }
 
 pub(crate) fn zone(n: u8) -> OperatorCommand {
-    let info = ZoneInfo {
-        id: zone_id(n),
-        geo: None,
-        city: None,
-        state: None,
-        locality: None,
-        country: None,
-        nodes: 1,
-        extensions: Extensions::new(),
-    };
+    let info = ZoneInfo { id: zone_id(n), geo: None, city: None, state: None, locality: None, country: None, nodes: 1 };
     OperatorCommand::CreateZone(Zone { info, nodes: Nodes::Listed([id(12)].into()) })
 }
 
@@ -274,7 +265,6 @@ fn federator(domain: &str, mcc: &str) -> OperatorCommand {
         mcc: Some(mcc.to_owned()),
         mnc: vec!["01".to_owned()],
         locator: None,
-        extensions: Extensions::new(),
     })
 }
 

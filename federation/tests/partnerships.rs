@@ -5,7 +5,7 @@ use crate::common::*;
 use federation::{Config, Input, messages::FederationRequest};
 use kernel::Span;
 use rear_proto::{
-    Code, Extensions, Refusal, Request, Response, Table,
+    Code, Refusal, Request, Response, Table,
     membership::Role,
     message::Accept,
     partner::{PartnerState, PartnerToken},
@@ -145,7 +145,8 @@ fn unauthorised_accepts_get_the_same_refusal() {
         credentials: net.nodes[&11].manager.own_domain().credentials().unwrap(),
         descriptor: None,
         addresses: Vec::new(),
-        extensions: Extensions::new(),
+        message: String::new(),
+        pool: None,
     };
     assert_eq!(net.send(21, 1, FederationRequest::Accept(Box::new(accept))), uniform(), "somebody else's credentials");
     assert!(net.views(1).is_empty());

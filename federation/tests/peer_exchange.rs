@@ -3,7 +3,12 @@
 use crate::common::*;
 use federation::{Config, Effect, Input, messages::FederationRequest};
 use kernel::{Manager as _, Span};
-use rear_proto::{Extensions, Request, Response, flavour::Party, membership::Role, message::Hello, wire::codec};
+use rear_proto::{
+    Request, Response,
+    flavour::Party,
+    membership::Role,
+    message::{Hello, KnownMember},
+};
 
 #[test]
 fn new_members_meet_through_issuer() {
@@ -109,7 +114,7 @@ fn pending_hello_does_not_suppress_member_names() {
             Effect::SendRequest { to, request: Request::Hello(hello), .. } if to.node == id(2) => Some(hello),
             _ => None,
         })
-        .map(|hello| hello.extensions.contains_key(&1))
+        .map(|hello| !hello.known_members.is_empty())
         .collect();
     assert_eq!(has_members, [true, true]);
 }
@@ -139,8 +144,8 @@ fn strangers_get_no_member_names() {
         let Response::Hello(answer) = net.send(n, 1, FederationRequest::Hello(Box::new(hello))) else {
             panic!("refused")
         };
-        assert_eq!(!answer.extensions.is_empty(), expected, "{n}");
-        assert!(answer.extensions.values().all(|bytes| bytes.len() <= rear_proto::limits::MAX_EXTENSION));
+        assert_eq!(answer.number.is_some(), expected, "{n}");
+        assert!(expected || answer.known_members.is_empty());
     }
 }
 
@@ -156,11 +161,10 @@ fn named_members_need_valid_certificates() {
     let forged = (rear_proto::Signed::new(stranger, &signer(2)), addresses(7));
     let own = (net.nodes[&1].manager.own_domain().credentials().unwrap().certificate, addresses(8));
     let known = (net.nodes[&2].manager.own_domain().credentials().unwrap().certificate, addresses(8));
-    let members = codec::encode(&vec![foreign, forged, own, known]);
-    for bytes in [members, vec![0xff; 100], vec![]] {
-        let hello = Hello { extensions: Extensions::from([(1, bytes)]), ..net.hello_of(2) };
-        net.send(2, 1, FederationRequest::Hello(Box::new(hello)));
-    }
+    let members = [foreign, forged, own, known];
+    let members = members.map(|(certificate, addresses)| KnownMember { certificate, addresses, name: None });
+    let hello = Hello { known_members: members.to_vec(), ..net.hello_of(2) };
+    net.send(2, 1, FederationRequest::Hello(Box::new(hello)));
     assert_eq!(net.live(1), [2]);
     let view = net.nodes[&1].manager.members().next().unwrap();
     assert_eq!(view.addresses, addresses(2), "a node's own report of its addresses counts");
@@ -174,8 +178,8 @@ fn removed_members_are_neither_named_nor_accepted() {
     net.remove(1, 3).unwrap();
     net.advance(Span::secs(1));
     net.events.clear();
-    let members = codec::encode(&vec![(certificate, addresses(3))]);
-    let hello = Hello { extensions: Extensions::from([(1, members)]), ..net.hello_of(2) };
+    let members = vec![KnownMember { certificate, addresses: addresses(3), name: None }];
+    let hello = Hello { known_members: members, ..net.hello_of(2) };
     net.send(2, 1, FederationRequest::Hello(Box::new(hello)));
     assert_eq!((net.live(1), net.take_events(1)), (vec![2, 4], vec![]));
     net.join(5, 1, Role::Node, Config::default());

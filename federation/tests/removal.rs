@@ -5,7 +5,7 @@ use federation::{Config, messages::FederationRequest};
 use kernel::{NodeId, Span};
 use proptest::prelude::*;
 use rear_proto::{
-    Code, Extensions, Signed,
+    Code, Signed,
     membership::{Credentials, Descriptor, IssuerList, Revocation, Role},
     message::Hello,
 };
@@ -105,7 +105,7 @@ fn descriptor(by: u8, list: u64, sequence: u64, revoked: &[(u8, u64)]) -> Signed
 fn send_issuer_list(net: &mut Net, n: u8, list: Signed<IssuerList>) {
     let own = net.nodes[&n].manager.own_domain().credentials().unwrap();
     let credentials = Some(Credentials { list, certificate: own.certificate });
-    let hello = Hello { credentials, descriptor: None, addresses: vec![], now: net.now, extensions: Extensions::new() };
+    let hello = Hello { credentials, now: net.now, ..Hello::default() };
     net.send(99, n, FederationRequest::Hello(Box::new(recoded(&hello))));
 }
 
@@ -113,8 +113,7 @@ fn send_issuer_list(net: &mut Net, n: u8, list: Signed<IssuerList>) {
 fn described(net: &mut Net, n: u8, from: u8, proof: Option<u8>, descriptor: Signed<Descriptor>) {
     let credentials = proof.and_then(|n| net.nodes[&n].manager.own_domain().credentials());
     let descriptor = Some(descriptor);
-    let extensions = Extensions::new();
-    let hello = Hello { credentials, descriptor, addresses: vec![], now: net.now, extensions };
+    let hello = Hello { credentials, descriptor, now: net.now, ..Hello::default() };
     net.send(from, n, FederationRequest::Hello(Box::new(recoded(&hello))));
 }
 

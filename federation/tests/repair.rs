@@ -1,8 +1,8 @@
 //! Repairs of a relationship: new addresses, an inviter that can't be reached, a new key, and an expired certificate.
 
-use federation::{Config, TokenKind, commands::OperatorCommand};
-use kernel::Span;
-use rear_proto::{Code, membership::Role, partner::PartnerToken};
+use federation::{Config, TokenKind, commands::OperatorCommand, messages::FederationRequest};
+use kernel::{Digest, NodeId, Span};
+use rear_proto::{Code, Response, limits::MAX_ROSTER, membership::Role, message::Join, partner::PartnerToken};
 
 use crate::{
     common::{ALPHA, BETA, DAY, Net, id, is_partner, key},
@@ -123,6 +123,30 @@ fn a_member_that_returns_keeps_its_user() {
     let token = net.invite(1, Role::Node, DAY).unwrap();
     net.done(2, OperatorCommand::Rejoin(Box::new(token)));
     assert_eq!(net.nodes[&1].manager.rosters().member_users(), [(id(2), "bob".parse().unwrap())].into());
+}
+
+#[test]
+fn members_that_return_never_make_the_roster_too_long_to_send() {
+    let mut net = Net::domain(1);
+    let join = |net: &mut Net, number: usize, secret| {
+        let node = NodeId(Digest::of(&number.to_le_bytes()).0);
+        let request = FederationRequest::Join(Box::new(Join { secret, node, role: Role::Node }));
+        matches!(net.send_as(node, 1, request), Response::Joined(_))
+    };
+    for number in 0..=MAX_ROSTER {
+        let token = net.invite_user(1, "bob");
+        assert!(join(&mut net, number, token.secret));
+        if number % 100 == 99 || number == MAX_ROSTER {
+            net.advance(DAY.times(40));
+        }
+    }
+    net.join(2, 1, Role::Node, Config::default());
+    for number in 0..=MAX_ROSTER {
+        let token = net.invite(1, Role::Node, DAY).unwrap();
+        assert_eq!(join(&mut net, number, token.secret), number < MAX_ROSTER);
+    }
+    net.connect(1, 2);
+    assert_eq!(net.nodes[&2].manager.rosters().member_users().len(), MAX_ROSTER);
 }
 
 #[test]

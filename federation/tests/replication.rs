@@ -5,7 +5,7 @@ use federation::{Config, commands::OperatorCommand, interconnect::PartnerContact
 use kernel::Span;
 use manager_messages::LoanPhase;
 use rear_proto::{
-    Code, Extensions,
+    Code,
     membership::Role,
     operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
 };
@@ -37,7 +37,6 @@ fn create_long_zone(net: &mut Net, number: u8) {
         locality: long(),
         country: None,
         nodes: 1,
-        extensions: Extensions::new(),
     };
     net.done(BETA, OperatorCommand::CreateZone(Zone { info, nodes: Nodes::Listed([id(12)].into()) }));
 }

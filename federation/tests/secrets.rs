@@ -20,7 +20,7 @@ fn domain_secret_reaches_only_supernodes() {
             "the secret must not be printed"
         );
         let mut other = joined.clone();
-        other.extensions.insert(1, bytes.to_vec());
+        other.secret = Some(bytes);
         let rows = federation::genesis::joined(&token, id(n), &other, net.now).unwrap();
         net.add(n, rows, Config::default());
         assert_eq!(

@@ -8,16 +8,15 @@
 //! |---|---|
 //! | requests and responses between nodes | `message.rs`, `refusal.rs` |
 //! | a contract's channel, and the messages in it | `tunnel.rs`, `fabric.rs` |
-//! | the extensions of the messages that have them | `extensions/list.rs` |
 //! | encoding, and limits on everything that other nodes send | `wire.rs`, `limits.rs` |
 //! | signatures | `signed.rs` |
 //! | offers | `flavour.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs`, `stub.rs` |
 //! | GPUs | `gpu.rs`, `gpu/filter.rs`, `gpu/price.rs`, `gpu/mig.rs` |
-//! | contracts | `contract.rs`, `unused.rs`, `lending.rs`, `account.rs` |
+//! | contracts | `contract.rs`, `unused.rs`, `usage.rs`, `lending.rs`, `account.rs` |
 //! | workloads | `workload.rs`, `application.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
 //! | domains and federations | `membership.rs`, `user.rs`, `operator.rs`, `partner.rs`, `governance.rs` |
 //! | shared models and files | `library.rs`, `folders.rs` |
-//! | stored records | `record.rs`, `record/stored.rs` |
+//! | stored records | `record.rs` |
 //! | types that the agent shares with its host | `local.rs`, `story.rs` |
 #![warn(missing_docs)]
 
@@ -28,7 +27,6 @@ pub mod capacity;
 mod cause;
 pub mod contract;
 pub mod data;
-pub mod extensions;
 pub mod fabric;
 pub mod flavour;
 pub mod folders;
@@ -37,6 +35,7 @@ pub mod gpu;
 pub mod lending;
 pub mod library;
 pub mod limits;
+pub mod liqo;
 pub mod local;
 pub mod membership;
 pub mod message;
@@ -57,6 +56,7 @@ pub mod stub;
 pub mod tasks;
 pub mod tunnel;
 pub mod unused;
+pub mod usage;
 pub mod user;
 pub mod wire;
 pub mod workload;
@@ -71,4 +71,3 @@ pub use refusal::{Code, Refusal};
 pub use selector::{Mismatch, Selector};
 pub use signed::{Signable, SignatureError, Signed, Signer};
 pub use story::{Action, Step, StepManager, Trace};
-pub use wire::extensions::Extensions;

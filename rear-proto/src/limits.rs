@@ -19,7 +19,6 @@ use crate::{
     flavour::Party,
     refusal::{Code, Refusal},
     story::{MAX_STEPS, Step, StepNode},
-    wire::extensions::Extensions,
 };
 
 /// The most flavours that a LIST may request, and that a response may have.
@@ -38,6 +37,8 @@ pub const MAX_RECEIPTS: usize = 4096;
 pub const MAX_SHARES: usize = 1024;
 /// The most bytes of a signed value without lists, such as an order. Its receiver stores it, with any unknown fields.
 pub const MAX_SMALL_VALUE: usize = 16 << 10;
+/// The most bytes of a workload's registry logins. Each container has at most one, and the longest have a few kilobytes.
+pub const MAX_LOGINS: usize = 256 << 10;
 /// The most addresses of one party.
 pub const MAX_ADDRESSES: usize = 16;
 /// The most issuers on a domain's list.
@@ -48,6 +49,16 @@ pub const MAX_SUPERNODES: usize = 64;
 pub const MAX_REVOKED: usize = 2048;
 /// The most members that a new member learns on joining.
 pub const MAX_PEERS: usize = 256;
+/// The most members that one HELLO names. They are a sample: a node hears of the others from other peers.
+pub const MAX_KNOWN_MEMBERS: usize = 16;
+/// The most nodes in an issuer's roster: 48 KiB with the longest names and limits.
+pub const MAX_ROSTER: usize = 256;
+/// The most months with signed usage in one HELLO. Nodes only sign for the last year.
+pub const MAX_SIGNED_MONTHS: usize = 16;
+/// The most bytes of the message that comes with a request for a partnership.
+pub const MAX_REQUEST_MESSAGE: usize = 512;
+/// The most shares of zones with federations at one supernode.
+pub const MAX_FEDERATION_SHARES: usize = 256;
 /// The most members of a federation.
 pub const MAX_MEMBERS: usize = 512;
 /// The most decisions that a proposal may build on directly.
@@ -69,10 +80,6 @@ pub const MAX_GROUPS: usize = 64;
 pub const MAX_DIGEST: usize = 32 << 10;
 /// The most flavours in one WITHDRAW.
 pub const MAX_WITHDRAWN: usize = 4096;
-/// The most extensions of one message.
-pub const MAX_EXTENSIONS: usize = 16;
-/// The most bytes of one extension.
-pub const MAX_EXTENSION: usize = 4 << 10;
 /// The most bytes of a word: a name, a tag, a multiaddress, a runtime or a location.
 pub const MAX_WORD: usize = 256;
 /// The most bytes of a text for people: a description or a reason.
@@ -91,6 +98,13 @@ pub const MAX_ARGUMENTS: usize = 128;
 pub const MAX_ARGUMENT: usize = 32 << 10;
 /// The most bytes of all arguments and variables of a workload together.
 pub const MAX_ARGUMENTS_TOTAL: usize = 128 << 10;
+/// The most bytes of a workload's accounts at purchased services.
+pub const MAX_ACCOUNTS: usize = 48 << 10;
+/// The most bytes of a list of a workload's volumes with their sizes: enough for 1,000 volumes with keys of 80 bytes.
+/// A Status has two such lists and the warnings, which together fit a request's frame.
+pub const MAX_VOLUME_LIST: usize = 96 << 10;
+/// The most bytes of all warnings about a workload.
+pub const MAX_WARNINGS: usize = 48 << 10;
 /// The most log lines in one response.
 pub const MAX_LINES: usize = 4096;
 /// The most bytes of one log line; drivers cut lines shorter.
@@ -175,11 +189,6 @@ pub(crate) fn label(what: &str, label: &str) -> Result<(), Refusal> {
         return Err(malformed(what, "must be lower-case letters, digits and hyphens, with no hyphen at either end"));
     }
     Ok(())
-}
-
-fn extensions(extensions: &Extensions) -> Result<(), Refusal> {
-    at_most("extensions", extensions.len(), MAX_EXTENSIONS)?;
-    extensions.values().try_for_each(|bytes| at_most("bytes in an extension", bytes.len(), MAX_EXTENSION))
 }
 
 fn addresses(list: &[String]) -> Result<(), Refusal> {

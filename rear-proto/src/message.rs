@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use crate::{
     capacity::CapacityDigest,
     contract::{Contract, Endorsement, Order, Purchase, Renewal, RenewalRequest, Reserved, ShareTerms},
-    flavour::{Flavour, Party},
+    flavour::{Epoch, Flavour, Party},
     governance::GovernanceMessage,
-    membership::{Credentials, Descriptor, Role},
+    membership::{Certificate, Credentials, Descriptor, Role},
     operator::{ManagedState, Statement},
     partner::{DomainNames, PartnerRecord},
     published::Published,
@@ -16,14 +16,20 @@ use crate::{
     selector::Selector,
     signed::Signed,
     story::Step,
+    usage::UsageStatement,
+    user::Roster,
 };
-
-pub use crate::wire::extensions::Extensions;
 
 crate::growing!(
     RequestMessage,
     ResponseMessage,
+    Hello,
+    KnownMember,
     Join,
+    Joined,
+    Accept,
+    Accepted,
+    GovernanceSync,
     Flavours,
     Renew,
     Partners,
@@ -143,7 +149,8 @@ pub enum Response {
 }
 
 /// A node's identity.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Hello {
     /// Its proof of membership, if it has one.
     pub credentials: Option<Credentials>,
@@ -153,8 +160,57 @@ pub struct Hello {
     pub addresses: Vec<String>,
     /// The time on its clock.
     pub now: Time,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// The sender's run, and the number of this HELLO in that run; not sent to strangers. A new run means that the sender
+    /// may have forgotten earlier messages. Of a HELLO that a later one has overtaken, the receiver only reads the signed
+    /// values, `known_members` and `is_unanswered`.
+    pub number: Option<Epoch>,
+    /// Whether the sender's previous HELLO got no response, so that the sender may lack `known_members`.
+    pub is_unanswered: bool,
+    /// To a member, once per connection: some other members to connect to.
+    pub known_members: Vec<KnownMember>,
+    /// To a member: the sender's name.
+    pub name: Option<String>,
+    /// To a member: the sender's addresses that other domains may get. If it is empty, they get all addresses.
+    pub outer_addresses: Vec<String>,
+    /// From an issuer to a member: the nodes that it has invited for users.
+    pub roster: Option<Box<Roster>>,
+    /// To a partner's supernode: whether the partner may use the offers that it is shown.
+    pub access: Option<Access>,
+    /// To a partner's supernode, from the supernode that manages the partnership: which STATEMENT it has.
+    pub received: Option<Received>,
+    /// To a partner's supernode: signed sums of what the two nodes have lent to each other, one for each month. The
+    /// response has the receiver's sums for the same months.
+    pub usage: Vec<Signed<UsageStatement>>,
+}
+
+/// A member that another member names in its HELLO.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct KnownMember {
+    /// Its certificate.
+    pub certificate: Signed<Certificate>,
+    /// Its addresses, which are only hints until it reports them itself.
+    pub addresses: Vec<String>,
+    /// Its name, if the sender knows it.
+    pub name: Option<String>,
+}
+
+/// A domain's access to the offers of another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Access {
+    /// It may use them.
+    Granted,
+    /// It may not use them at present.
+    Denied,
+    /// It is no longer a partner.
+    Ended,
+}
+
+/// A supernode's report of the statements that it has received from a partner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Received {
+    /// The number of the last one, if there was any.
+    pub last: Option<Epoch>,
 }
 
 /// A request to become a member.
@@ -179,6 +235,7 @@ impl std::fmt::Debug for Join {
 
 /// The response to a new member.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Joined {
     /// The new member's credentials.
     pub credentials: Credentials,
@@ -186,14 +243,14 @@ pub struct Joined {
     pub descriptor: Option<Signed<Descriptor>>,
     /// Some members to connect to first.
     pub peers: Vec<Party>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// The secret that the domain's supernodes share. Only a supernode gets it.
+    pub secret: Option<[u8; 32]>,
 }
 
 impl std::fmt::Debug for Joined {
-    /// Prints all fields except the extensions, which may hold the domain's secret.
+    /// Prints all fields except the secret, which must not appear in logs.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { credentials, descriptor, peers, extensions: _ } = self;
+        let Self { credentials, descriptor, peers, secret: _ } = self;
         let mut shown = f.debug_struct("Joined");
         shown.field("credentials", credentials).field("descriptor", descriptor).field("peers", peers);
         shown.finish_non_exhaustive()
@@ -366,6 +423,7 @@ pub struct DeleteFolder {
 
 /// The acceptance of an invitation.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Accept {
     /// The secret from the partner token.
     pub secret: [u8; 16],
@@ -375,23 +433,27 @@ pub struct Accept {
     pub descriptor: Option<Signed<Descriptor>>,
     /// The sender's addresses.
     pub addresses: Vec<String>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// A message for the operator who must approve a request without a secret; may be empty.
+    pub message: String,
+    /// The id and name of a pool. Without a secret, the sender asks to become a partner as a member of this pool. With the
+    /// secret of the receiver's reply to an invitation, the sender admits the receiver to it.
+    pub pool: Option<(FederationId, String)>,
 }
 
 impl std::fmt::Debug for Accept {
     /// Prints all fields except the secret, which must not appear in logs.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { secret: _, credentials, descriptor, addresses, extensions } = self;
+        let Self { secret: _, credentials, descriptor, addresses, message, pool } = self;
         let mut shown = f.debug_struct("Accept");
         shown.field("credentials", credentials).field("descriptor", descriptor);
-        shown.field("addresses", addresses).field("extensions", extensions);
+        shown.field("addresses", addresses).field("message", message).field("pool", pool);
         shown.finish_non_exhaustive()
     }
 }
 
 /// The inviter's response to a new partner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Accepted {
     /// Proof that the inviter may act for its domain.
     pub credentials: Credentials,
@@ -399,8 +461,8 @@ pub struct Accepted {
     pub descriptor: Option<Signed<Descriptor>>,
     /// The inviter's addresses.
     pub addresses: Vec<String>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// The id and name of the pool that the invitation admits the receiver to.
+    pub pool: Option<(FederationId, String)>,
 }
 
 /// Partners of the domain, as one of its supernodes knows them. Partners that are missing here are not removed.
@@ -515,6 +577,7 @@ pub struct PublishedFlavours {
 /// The first request holds only a digest over all that the sender has. If the receiver has the same, the sync ends
 /// there. Otherwise each side lists the ids of all its messages, and sends those that the other lacks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct GovernanceSync {
     /// The federation's id.
     pub federation: FederationId,
@@ -524,8 +587,8 @@ pub struct GovernanceSync {
     pub have: Vec<Digest>,
     /// Messages that the receiver lacks, or some of them.
     pub minutes: Vec<GovernanceMessage>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// Whether the domain that proposed the federation has deleted it.
+    pub is_deleted: bool,
 }
 
 impl Request {

@@ -5,19 +5,20 @@
 
 mod geo;
 mod guarantees;
+mod http_partner;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{DomainKey, NodeId, Quantity, Resource, Resources};
+use kernel::{DomainKey, FederationId, NodeId, Quantity, Resource, Resources};
 use serde::{Deserialize, Deserializer, Serialize, de};
 
-use crate::{
-    flavour::{Epoch, Flavour},
-    wire::extensions::Extensions,
-};
+use crate::flavour::{Domain, Epoch, Flavour, Party};
 
 pub use geo::{Geo, ParseGeoError};
 pub use guarantees::Guarantees;
+pub use http_partner::{CertificateFacts, Certificates, HttpPartnerState};
+
+crate::growing!(Federator, ZoneInfo, Statement, Introductions, ManagedState, PartnerLinkState, HttpPartnerState);
 
 /// The least and the most characters of a zone's name.
 const ZONE_ID: std::ops::RangeInclusive<usize> = 8..=32;
@@ -146,6 +147,7 @@ impl<'de> Deserialize<'de> for Country {
 
 /// A domain's description of itself for other operators.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Federator {
     /// Its id towards other operators.
     pub id: FederatorId,
@@ -159,8 +161,6 @@ pub struct Federator {
     pub mnc: Vec<String>,
     /// The URL of its locator service.
     pub locator: Option<String>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
 }
 
 /// An operator's description of itself, which may omit any part, such as the country.
@@ -200,19 +200,20 @@ impl Description {
         let id = id?;
         let operator = operator?;
         let country = country?;
-        Some(Federator { id, operator, country, mcc, mnc, locator, extensions: Extensions::new() })
+        Some(Federator { id, operator, country, mcc, mnc, locator })
     }
 }
 
 impl From<&Federator> for Description {
     fn from(federator: &Federator) -> Self {
-        let Federator { id, operator, country, mcc, mnc, locator, extensions: _ } = federator.clone();
+        let Federator { id, operator, country, mcc, mnc, locator } = federator.clone();
         Self { id: Some(id), operator: Some(operator), country: Some(country), mcc, mnc, locator }
     }
 }
 
 /// A zone, as other operators see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ZoneInfo {
     /// The zone's name.
     pub id: ZoneId,
@@ -228,8 +229,6 @@ pub struct ZoneInfo {
     pub country: Option<Country>,
     /// The number of its nodes.
     pub nodes: u32,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
 }
 
 /// A named set of the domain's nodes, as the domain itself stores it.
@@ -310,7 +309,8 @@ pub struct ZoneGrant {
 
 /// The complete state that a domain reports to a partner. A later statement replaces an earlier one, so a lost
 /// statement does no lasting harm, and none has to be undone.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Statement {
     /// The statement's number; the highest counts.
     pub number: Epoch,
@@ -328,13 +328,46 @@ pub struct Statement {
     pub grants: BTreeMap<ZoneId, ZoneResponse>,
     /// Whether the domain has ended the partnership.
     pub is_gone: bool,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// As a provider: the quota for each zone, if it shares all of its current and future zones.
+    pub shares_all: Option<Quota>,
+    /// As a provider: the zones that the partner has as a member of a federation. The partner registers them by itself.
+    pub federation_zones: BTreeMap<ZoneId, Origin>,
+    /// As a consumer: those of the partner's `federation_zones` that it has registered before.
+    pub registered_for_federations: BTreeSet<ZoneId>,
+    /// As a consumer that registers every shared zone by itself: the zones that it has registered before.
+    pub follows: Option<BTreeSet<ZoneId>>,
+    /// The other domains that it introduces to the partner.
+    pub introductions: Introductions,
+}
+
+/// The source of a member's quota in a zone that is shared with its federation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Origin {
+    /// The partner has the zone only as a member.
+    Federation,
+    /// The operator has also shared the zone with this partner by name. That share outlasts the membership.
+    Operator,
+    /// The partner has the zone only as a member of a pool, but with a quota of its own.
+    OwnQuota,
+}
+
+/// The domains that one partner names to another, each with a supernode to connect to.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Introductions {
+    /// Whether the receiver may introduce the sender to its other partners.
+    pub may_be_named: bool,
+    /// The sender's partners that allow introductions.
+    pub named: Vec<(Domain, Party)>,
+    /// Other members of a common pool. A domain introduces the members whose admission it has proposed, and introduces all
+    /// other members to them.
+    pub pool_members: Vec<(DomainKey, Party)>,
 }
 
 /// The zones and partners that a supernode manages, as it reports them to its domain's other supernodes. They show the
 /// zones' flavours on its behalf, and one of them can take its place.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ManagedState {
     /// The report's number; the highest counts.
     pub number: Epoch,
@@ -346,12 +379,15 @@ pub struct ManagedState {
     pub partners: Vec<DomainKey>,
     /// The state towards some of these partners; earlier reports about the others still hold.
     pub dealings: Vec<PartnerLinkState>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// The partners' names as the operator has written them, where they differ from the names in this domain.
+    pub written_names: BTreeMap<DomainKey, String>,
+    /// The zones that are shared with federations, each with the limit of a member.
+    pub federation_shares: BTreeMap<(ZoneId, FederationId), Resources>,
 }
 
 /// The state between a domain and a partner, as the supernode that manages it stores it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct PartnerLinkState {
     /// The partner's key.
     pub partner: DomainKey,
@@ -363,6 +399,12 @@ pub struct PartnerLinkState {
     pub theirs: Option<Statement>,
     /// The partner's quota for each zone, where it is not the whole zone.
     pub quotas: BTreeMap<ZoneId, Quota>,
+    /// How to reach and recognise the partner, if it speaks HTTP.
+    pub web: Option<HttpPartnerState>,
+    /// What an HTTP partner has said about itself, until that is a complete description.
+    pub partial_description: Option<Box<Description>>,
+    /// Whether the partner has taken back everything that it had lent to this domain.
+    pub has_ended_loan: bool,
 }
 
 /// The response to a request for a zone.

@@ -1,7 +1,8 @@
 //! The names of the people who share a node or a domain. They are never sent to another domain.
 
-use std::{fmt, str::FromStr};
+use std::{collections::BTreeMap, fmt, str::FromStr};
 
+use kernel::{NodeId, Resources};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// The length of the longest login name on Linux.
@@ -65,6 +66,15 @@ impl fmt::Debug for UserName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self.as_str(), f)
     }
+}
+
+/// The members that were invited for a user.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Roster {
+    /// The user of each such member.
+    pub users: BTreeMap<NodeId, UserName>,
+    /// The limits of those users who have one.
+    pub limits: BTreeMap<UserName, Resources>,
 }
 
 #[cfg(test)]

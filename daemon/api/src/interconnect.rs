@@ -17,10 +17,7 @@ use daemon_http::{
 };
 use federation::commands::{CommandResult, OperatorCommand};
 use kernel::Time;
-use rear_proto::{
-    Extensions,
-    operator::{Federator, Nodes, ZoneId, ZoneInfo},
-};
+use rear_proto::operator::{Federator, Nodes, ZoneId, ZoneInfo};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -139,7 +136,6 @@ async fn create_self(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> 
         mcc: body.mcc.clone(),
         mnc: body.mnc.clone().unwrap_or_default(),
         locator: body.locatorendpoint.clone(),
-        extensions: Extensions::new(),
     };
     let operator = federator.operator.clone();
     let country = federator.country;
@@ -217,7 +213,6 @@ async fn create_zone(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> 
         state: body.state,
         locality: body.locality,
         country: Some(country),
-        extensions: Extensions::new(),
     };
     let command = zones::make(&state, info, nodes).await?;
     operate(&state, command).await?;

@@ -67,7 +67,7 @@ fn remedy(partner: &PartnerView, versions: &OtherVersions) -> Option<String> {
 
 /// Returns the warning that the certificate of a partner that uses HTTP ends soon, or has ended.
 fn certificate_end(link: &PartnerLink, now: Time) -> Option<String> {
-    let end = link.web()?.certificates.near_end(now)?;
+    let end = link.web()?.near_end(now)?;
     let when = match now.until(end).as_secs() / 86_400 {
         _ if end < now => "has expired".to_owned(),
         days @ 2.. => format!("expires in {days} days"),

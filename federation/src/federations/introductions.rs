@@ -6,13 +6,8 @@
 use std::collections::BTreeMap;
 
 use kernel::{DomainKey, FederationId, Reach, planted::Bug};
-use rear_proto::{
-    Extensions,
-    extensions::{Extended as _, statement::POOL_MEMBERS},
-    flavour::Party,
-    limits::MAX_EXTENSION,
-    wire::codec,
-};
+use rear_proto::{flavour::Party, wire::codec};
+use serde::Serialize;
 
 use super::Federations;
 use crate::{
@@ -23,48 +18,38 @@ use crate::{
     peers::{Peers, limit_addresses},
 };
 
-/// The space for members in the extension [`POOL_MEMBERS`]: its maximum size, less room for the length of the list.
-const MAX_BYTES: usize = 4 * MAX_EXTENSION - 8;
+/// The bytes that a list of introductions should take. In a longer list, each entry has fewer addresses.
+const LIST_BYTES: usize = 32 << 10;
 
-/// Maximum number of supernodes to introduce of one member. If it has more, connected ones are preferred.
+/// The bytes of an introduced supernode with a few addresses.
+const SUPERNODE_BYTES: usize = 256;
+
+/// Maximum number of supernodes to introduce of one member. Connected ones are preferred.
 const MAX_SUPERNODES: usize = 3;
 
 impl Federations {
-    /// Adds the supernodes of the members that this domain introduces to the partner `to` to the extensions of a
-    /// statement.
+    /// Returns the supernodes of the members that this domain introduces to the partner `to`.
     pub(crate) fn introduce_pool_members(
         &self,
         peers: &Peers,
         own_domain: &OwnDomain,
         partners: &Partners,
         to: &DomainKey,
-        extensions: &mut Extensions,
-    ) {
-        let Some(me) = self.domain else { return };
-        if !self.is_pool_member(to) {
-            return;
-        }
+    ) -> Vec<(DomainKey, Party)> {
+        let Some(me) = self.domain.filter(|_| self.is_pool_member(to)) else { return Vec::new() };
+        let is_introduced = |key| self.own_pools().any(|(_, pool)| introduces(pool, &me, to, key));
+        let members: Vec<_> = partners.live().filter(|(key, _)| is_introduced(*key)).collect();
+        let per_member = (LIST_BYTES / SUPERNODE_BYTES / members.len().max(1)).clamp(1, MAX_SUPERNODES);
 
-        let mut members = Vec::new();
-        for (key, partner) in partners.live() {
-            if !self.own_pools().any(|(_, pool)| introduces(pool, &me, to, key)) {
-                continue;
-            }
+        let mut introduced = Vec::new();
+        for (key, partner) in members {
             let mut supernodes = partners.supernodes_of(own_domain, key, partner);
-            if supernodes.len() > MAX_SUPERNODES {
+            if supernodes.len() > per_member {
                 supernodes.sort_by_key(|party| !peers.is_connected(&party.node));
             }
-            members.extend(supernodes.into_iter().take(MAX_SUPERNODES).map(|party| (*key, party)));
+            introduced.extend(supernodes.into_iter().take(per_member).map(|party| (*key, party)));
         }
-        if members.is_empty() {
-            return;
-        }
-
-        let bytes_per_entry = MAX_BYTES / members.len();
-        for entry in &mut members {
-            shrink_to_fit(entry, bytes_per_entry);
-        }
-        POOL_MEMBERS.write(extensions, &members);
+        with_best_addresses(introduced)
     }
 
     /// Returns the supernodes of the members that sponsors have introduced to this domain, except for members that are
@@ -79,11 +64,11 @@ impl Federations {
         let Some(me) = self.domain else { return unmet };
         for (sponsor, link) in interconnect.links() {
             let Some(statement) = link.partner_statement() else { continue };
-            for (key, party) in statement.get(POOL_MEMBERS).unwrap_or_default() {
+            for (key, party) in statement.introductions.pool_members.iter().cloned() {
                 let is_unmet = partners.get(&key).is_none() && party.node != own_domain.me();
                 if is_unmet && self.own_pools().any(|(_, pool)| introduces(pool, sponsor, &me, &key)) {
                     let supernodes = unmet.entry(key).or_default();
-                    supernodes.push(Party { addresses: limit_addresses(party.addresses), ..party });
+                    supernodes.push(party);
                     supernodes.truncate(2 * MAX_SUPERNODES);
                 }
             }
@@ -128,15 +113,35 @@ fn introduces(pool: &Membership, sponsor: &DomainKey, one: &DomainKey, other: &D
     one.sponsor == *sponsor || other.sponsor == *sponsor
 }
 
-/// Drops addresses from an entry of [`POOL_MEMBERS`] until it fits into `max_bytes` or has none left. The addresses
-/// with the widest reach are dropped last.
-fn shrink_to_fit(entry: &mut (DomainKey, Party), max_bytes: usize) {
-    let (_, supernode) = entry;
-    supernode.addresses.sort_by_key(|address| std::cmp::Reverse(Reach::of_address(address)));
-    while codec::size(entry) > max_bytes {
-        let (_, supernode) = entry;
-        if supernode.addresses.pop().is_none() {
-            break;
+/// Drops addresses from a list of introductions until it fits into [`LIST_BYTES`]. Every entry stays, and keeps at least
+/// its address with the widest reach.
+pub(crate) fn with_best_addresses<D: Serialize>(mut list: Vec<(D, Party)>) -> Vec<(D, Party)> {
+    let bytes_per_entry = LIST_BYTES / list.len().max(1);
+    for (domain, supernode) in &mut list {
+        supernode.addresses.sort_by_key(|address| std::cmp::Reverse(Reach::of_address(address)));
+        supernode.addresses = limit_addresses(std::mem::take(&mut supernode.addresses));
+        while supernode.addresses.len() > 1 && codec::size(&(&*domain, &*supernode)) > bytes_per_entry {
+            supernode.addresses.pop();
         }
+    }
+    list
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::NodeId;
+    use rear_proto::{limits::MAX_MEMBERS, wire::frame::MAX_REQUEST};
+
+    use super::*;
+
+    #[test]
+    fn every_member_of_the_largest_pool_is_introduced_with_its_best_address() {
+        let public = "/ip4/130.192.0.1/udp/7401/quic-v1".to_owned();
+        let mut addresses = vec!["/ip4/10.0.0.1/udp/7401/quic-v1".to_owned(); 15];
+        addresses.push(public.clone());
+        let entry = (DomainKey([1; 32]), Party { node: NodeId([2; 32]), addresses });
+        let list = with_best_addresses(vec![entry; MAX_MEMBERS]);
+        assert_eq!(list.iter().filter(|(_, supernode)| supernode.addresses[0] == public).count(), MAX_MEMBERS);
+        assert!(codec::size(&list) < MAX_REQUEST as usize / 4);
     }
 }

@@ -13,11 +13,7 @@ use std::collections::BTreeSet;
 
 use kernel::{Digest, DomainKey, FederationId, NodeId, Time, planted::Bug};
 use rear_proto::{
-    Extensions, Refusal, Request, Response,
-    extensions::{Extended as _, minutes::DELETED},
-    governance::GovernanceMessage,
-    limits::MAX_GOVERNANCE_IDS,
-    membership::Role,
+    Refusal, Request, Response, governance::GovernanceMessage, limits::MAX_GOVERNANCE_IDS, membership::Role,
     message::GovernanceSync,
 };
 
@@ -276,10 +272,6 @@ fn sync_message(
     messages: Vec<GovernanceMessage>,
 ) -> GovernanceSync {
     let have = if lists_ids { ids.iter().take(MAX_GOVERNANCE_IDS).copied().collect() } else { Vec::new() };
-    let extensions = Extensions::new();
-    let mut sync = GovernanceSync { federation, summary: summary(ids), have, minutes: messages, extensions };
-    if governance.is_deleted(&federation) {
-        sync.mark(DELETED);
-    }
-    sync
+    let is_deleted = governance.is_deleted(&federation);
+    GovernanceSync { federation, summary: summary(ids), have, minutes: messages, is_deleted }
 }

@@ -7,18 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::DomainKey;
 use rear_proto::{
-    extensions::{
-        Extended as _,
-        statement::{FOLLOWS, LOAN_ENDED},
-    },
     limits::MAX_ZONES,
-    operator::{ZoneId, ZoneRequestNumber},
+    operator::{Origin, ZoneId, ZoneRequestNumber},
 };
 
-use super::{CommandError, Interconnect, PartnerLink, Phase, Role, federation_zones::Origin};
-
-/// The most zones that a borrower follows. Their names must fit into one extension.
-const MAX_FOLLOWED: usize = 100;
+use super::{CommandError, Interconnect, PartnerLink, Phase, Role};
 
 impl Interconnect {
     /// Stops sharing a zone with a partner, even if the partner has registered it.
@@ -37,51 +30,42 @@ impl Interconnect {
 impl PartnerLink {
     /// Follows the partner's zones from now on, including the zones that the operator has deregistered.
     pub(crate) fn start_following(&mut self) {
-        self.set_followed(&BTreeSet::new());
+        self.update_statement(|ours| ours.follows = Some(BTreeSet::new()));
     }
 
     /// Returns whether the partner registers the zones of this domain automatically.
     pub(crate) fn is_followed(&self) -> bool {
-        self.partner_statement().is_some_and(|theirs| theirs.has(FOLLOWS))
+        self.partner_statement().is_some_and(|theirs| theirs.follows.is_some())
     }
 
     /// Returns whether the partner has taken back everything that it had lent to this domain.
-    pub fn has_ended_loan(&self) -> bool {
-        self.ours.has(LOAN_ENDED)
+    pub const fn has_ended_loan(&self) -> bool {
+        self.has_ended_loan
     }
 
     /// If this domain follows the partner, registers the partner's newly shared zones and gives up its withdrawn zones.
     ///
     /// A zone that the operator has deregistered stays deregistered.
     pub(crate) fn follow_zones(&mut self, new_request: impl FnMut() -> ZoneRequestNumber) {
-        if !self.ours.has(FOLLOWS) {
-            return;
-        }
-
-        let mut followed = self.ours.get(FOLLOWS).unwrap_or_default();
-        let has_borrowed = !followed.is_empty() || self.has_ended_loan();
-        let wants = self.register_once(&mut followed, |_| true, MAX_FOLLOWED, new_request);
-        self.update_statement(|ours| ours.wants = wants);
-        self.set_followed(&followed);
-
+        let Some(mut followed) = self.ours.follows.clone() else { return };
+        let has_borrowed = !followed.is_empty() || self.has_ended_loan;
+        let wants = self.register_once(&mut followed, |_| true, new_request);
         // Having no zones only means that the loan has ended if there were zones before.
-        if has_borrowed && followed.is_empty() {
-            self.update_statement(|ours| ours.mark(LOAN_ENDED));
-        } else {
-            self.update_statement(|ours| ours.unset(LOAN_ENDED));
-        }
+        self.has_ended_loan = has_borrowed && followed.is_empty();
+        self.update_statement(|ours| {
+            ours.wants = wants;
+            ours.follows = Some(followed);
+        });
     }
 
     /// Returns this domain's requests for zones, updated to match the zones that the partner shares.
     ///
-    /// `followed` holds the zones that were registered automatically, and grows to at most `max_followed` zones. A
-    /// followed zone is given up when the partner withdraws it. A new zone is requested if `should_register` accepts
-    /// it.
+    /// `followed` holds the zones that were registered automatically. A followed zone is given up when the partner
+    /// withdraws it. A new zone is requested if `should_register` accepts it.
     pub(super) fn register_once(
         &mut self,
         followed: &mut BTreeSet<ZoneId>,
         should_register: impl Fn(&ZoneId) -> bool,
-        max_followed: usize,
         mut new_request: impl FnMut() -> ZoneRequestNumber,
     ) -> BTreeMap<ZoneId, ZoneRequestNumber> {
         let offered: BTreeSet<ZoneId> = self.offered().map(|(zone, _)| zone.clone()).collect();
@@ -99,7 +83,7 @@ impl PartnerLink {
         }
 
         for zone in offered {
-            if !should_register(&zone) || followed.len() >= max_followed {
+            if !should_register(&zone) {
                 continue;
             }
             // Only request a zone the first time it is seen, so that the operator can deregister it permanently.
@@ -112,9 +96,5 @@ impl PartnerLink {
             }
         }
         wants
-    }
-
-    fn set_followed(&mut self, zones: &BTreeSet<ZoneId>) {
-        self.update_statement(|ours| ours.set(FOLLOWS, zones));
     }
 }

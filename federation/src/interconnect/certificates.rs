@@ -6,7 +6,7 @@
 //! may have been stolen.
 
 use kernel::{Span, Time};
-use serde::{Deserialize, Serialize};
+use rear_proto::operator::{CertificateFacts, Certificates};
 
 use super::HttpPartner;
 
@@ -16,20 +16,6 @@ const MAX_PREVIOUS: usize = 4;
 const MAX_RETIRED: usize = 32;
 /// The earliest that the operator is warned before a certificate expires.
 const NOTICE: Span = Span::secs(14 * 86_400);
-
-/// A certificate, as the gateway has read it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CertificateFacts {
-    /// The digest of the certificate's signed part. Unlike the fingerprint, this digest stays the same when somebody
-    /// rewrites the signature.
-    pub content: [u8; 32],
-    /// The digest of the certificate's subject and alternative names.
-    pub names: [u8; 32],
-    /// The digest of the certificate's public key.
-    pub key: [u8; 32],
-    pub starts: Time,
-    pub expires: Time,
-}
 
 /// A certificate whose key a peer has proven to have.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,49 +35,24 @@ pub enum RenewalProof {
     Key,
 }
 
-/// The history of a partner's certificates.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Certificates {
-    /// The current certificate, once the partner has presented it.
-    current: Option<CertificateFacts>,
-    /// The latest certificate that the operator or the partner's authority has vouched for, with its chain. A renewal
-    /// that only the key proves never changes this field, so a stolen key can't be used to switch to another authority.
-    vouched: Option<(CertificateFacts, Vec<Vec<u8>>)>,
-    /// The digest of the partner's names, if another partner has had the same names. This is kept after the other
-    /// partner is removed, because its certificates stay valid.
-    shared_names: Option<[u8; 32]>,
-    /// The fingerprints of replaced certificates, each with the time until which it is still accepted.
-    previous: Vec<([u8; 32], Time)>,
-    /// The content digests of replaced certificates, oldest first. These certificates may never become current again.
-    retired: Vec<[u8; 32]>,
-    /// The fingerprint that the operator gave, once a renewal has replaced it.
-    given: Option<[u8; 32]>,
-    /// The number of changes, which orders the copies at other supernodes.
-    changes: u64,
-}
-
-impl Certificates {
-    /// Returns the current certificate, once the partner has presented it.
-    pub const fn current(&self) -> Option<&CertificateFacts> {
-        self.current.as_ref()
-    }
-
+impl HttpPartner {
     /// Returns the chain against which renewals are checked; empty until the partner has presented it.
     pub fn vouched_chain(&self) -> &[Vec<u8>] {
-        self.vouched.as_ref().map_or(&[], |(_, chain)| chain)
+        self.certificates.vouched.as_ref().map_or(&[], |(_, chain)| chain)
     }
 
     /// Returns whether a certificate may be another partner's: it has the names that both partners share, but not this
     /// partner's key.
     pub fn is_ambiguous(&self, next: &CertificateFacts) -> bool {
-        self.shared_names == Some(next.names) && self.current.is_none_or(|current| current.key != next.key)
+        self.certificates.shared_names == Some(next.names)
+            && self.certificates.current.is_none_or(|current| current.key != next.key)
     }
 
     /// Returns whether a certificate may replace the current one: it has never been in use, and is neither older nor
     /// ambiguous.
     pub fn may_follow(&self, next: &CertificateFacts, proof: RenewalProof) -> bool {
-        let Some(current) = &self.current else { return false };
-        let Some((vouched, _)) = &self.vouched else { return false };
+        let Some(current) = &self.certificates.current else { return false };
+        let Some((vouched, _)) = &self.certificates.vouched else { return false };
 
         let earliest_start = match proof {
             // Whoever has the key can choose when its own certificates start. A late start must not shut out the
@@ -100,58 +61,32 @@ impl Certificates {
             RenewalProof::Authority => vouched.starts,
             RenewalProof::Key => current.starts,
         };
-        let was_in_use =
-            next.content == current.content || next.content == vouched.content || self.retired.contains(&next.content);
+        let was_in_use = next.content == current.content
+            || next.content == vouched.content
+            || self.certificates.retired.contains(&next.content);
         !was_in_use && next.starts >= earliest_start && !self.is_ambiguous(next)
     }
 
     /// Returns when the current certificate expires, if its renewal is overdue.
     pub fn near_end(&self, now: Time) -> Option<Time> {
-        let CertificateFacts { starts, expires, .. } = self.current?;
+        let CertificateFacts { starts, expires, .. } = self.certificates.current?;
         // The clients of public authorities renew with a third of the lifetime left, so at a sixth the renewal is
         // overdue.
         let notice = NOTICE.min(starts.until(expires).divided(6));
         if now.until(expires) <= notice { Some(expires) } else { None }
     }
 
-    pub(crate) const fn changes(&self) -> u64 {
-        self.changes
-    }
-
     /// Records that another partner has the same names as the current certificate. Returns whether that is news.
     pub(crate) fn share_names(&mut self) -> bool {
-        let Some(current) = self.current else { return false };
-        if self.shared_names == Some(current.names) {
+        let Some(current) = self.certificates.current else { return false };
+        if self.certificates.shared_names == Some(current.names) {
             return false;
         }
-        self.shared_names = Some(current.names);
-        self.changes += 1;
+        self.certificates.shared_names = Some(current.names);
+        self.certificates.changes += 1;
         true
     }
 
-    /// Makes a certificate the newest entry in the list of replaced certificates.
-    fn retire(&mut self, replaced: &CertificateFacts) {
-        self.retired.retain(|content| *content != replaced.content);
-        self.retired.push(replaced.content);
-        self.retired.drain(..self.retired.len().saturating_sub(MAX_RETIRED));
-    }
-
-    fn retire_current(&mut self) {
-        if let Some(current) = self.current.take() {
-            self.retire(&current);
-        }
-    }
-
-    /// Retires the vouched certificate, even if it was retired before: whoever has its key may since have pushed it out
-    /// of the list with many renewals.
-    fn retire_vouched(&mut self) {
-        if let Some((vouched, _)) = self.vouched.take() {
-            self.retire(&vouched);
-        }
-    }
-}
-
-impl HttpPartner {
     /// Returns whether a certificate identifies the partner: its current one, or one that was replaced recently.
     pub fn accepts(&self, fingerprint: &[u8; 32], now: Time) -> bool {
         self.fingerprint == *fingerprint
@@ -173,7 +108,7 @@ impl HttpPartner {
     /// Replaces the current certificate, which stays accepted until `until`.
     pub(crate) fn renew(&mut self, next: PresentedCertificate, proof: RenewalProof, until: Time) {
         let known = &mut self.certificates;
-        known.retire_current();
+        retire_current(known);
         known.given.get_or_insert(self.fingerprint);
         known.previous.push((self.fingerprint, until));
         known.previous.drain(..known.previous.len().saturating_sub(MAX_PREVIOUS));
@@ -181,7 +116,7 @@ impl HttpPartner {
         self.fingerprint = next.fingerprint;
         known.current = Some(next.facts);
         if proof == RenewalProof::Authority {
-            known.retire_vouched();
+            retire_vouched(known);
             known.vouched = Some((next.facts, next.chain));
         }
         known.changes += 1;
@@ -191,8 +126,8 @@ impl HttpPartner {
     pub(crate) fn pinned(mut self, fingerprint: [u8; 32]) -> Self {
         let known = &mut self.certificates;
         if fingerprint != self.fingerprint {
-            known.retire_current();
-            known.retire_vouched();
+            retire_current(known);
+            retire_vouched(known);
         }
         known.previous = Vec::new();
         known.given = None;
@@ -207,6 +142,27 @@ impl HttpPartner {
         let is_known = again.fingerprint == self.fingerprint || Some(again.fingerprint) == self.certificates.given;
         let Self { fingerprint, certificates, .. } = if is_known { self } else { self.pinned(again.fingerprint) };
         Self { fingerprint, certificates, ..again }
+    }
+}
+
+/// Makes a certificate the newest entry in the list of replaced certificates.
+fn retire(known: &mut Certificates, replaced: &CertificateFacts) {
+    known.retired.retain(|content| *content != replaced.content);
+    known.retired.push(replaced.content);
+    known.retired.drain(..known.retired.len().saturating_sub(MAX_RETIRED));
+}
+
+fn retire_current(known: &mut Certificates) {
+    if let Some(current) = known.current.take() {
+        retire(known, &current);
+    }
+}
+
+/// Retires the vouched certificate, even if it was retired before: whoever has its key may since have pushed it out
+/// of the list with many renewals.
+fn retire_vouched(known: &mut Certificates) {
+    if let Some((vouched, _)) = known.vouched.take() {
+        retire(known, &vouched);
     }
 }
 
@@ -243,7 +199,7 @@ mod tests {
         assert!(web.accepts(&[1; 32], Time(20 * DAY - 1)));
         assert!(!web.accepts(&[1; 32], Time(20 * DAY)));
         assert!(web.accepts(&[2; 32], Time(20 * DAY)));
-        let may_follow = |next: PresentedCertificate| web.certificates.may_follow(&next.facts, RenewalProof::Authority);
+        let may_follow = |next: PresentedCertificate| web.may_follow(&next.facts, RenewalProof::Authority);
         assert!(!may_follow(certificate(1, 10)));
         assert!(!may_follow(certificate(2, 10)));
         assert!(!may_follow(certificate(3, 9)));
@@ -254,10 +210,10 @@ mod tests {
     fn a_key_alone_changes_neither_the_authority_nor_its_turn() {
         let mut web = renewed(RenewalProof::Key);
         web.renew(certificate(3, 50), RenewalProof::Key, Time(0));
-        assert_eq!(web.certificates.vouched_chain(), [vec![1]]);
+        assert_eq!(web.vouched_chain(), [vec![1]]);
         let next = certificate(4, 40).facts;
-        assert!(web.certificates.may_follow(&next, RenewalProof::Authority));
-        assert!(!web.certificates.may_follow(&next, RenewalProof::Key));
+        assert!(web.may_follow(&next, RenewalProof::Authority));
+        assert!(!web.may_follow(&next, RenewalProof::Key));
     }
 
     #[test]
@@ -271,7 +227,7 @@ mod tests {
         let mut reissued = web.clone();
         reissued.renew(certificate(3, 10), RenewalProof::Authority, Time(0));
         for web in [web, pinned, reissued] {
-            assert!(!web.certificates.may_follow(&certificate(1, 10).facts, RenewalProof::Authority));
+            assert!(!web.may_follow(&certificate(1, 10).facts, RenewalProof::Authority));
         }
     }
 
@@ -284,12 +240,12 @@ mod tests {
         assert!(!other.accepts(&[1; 32], Time(0)));
         assert!(!other.accepts(&[2; 32], Time(0)));
         assert!(other.learn(certificate(7, 10)));
-        assert!(!other.certificates.may_follow(&certificate(2, 10).facts, RenewalProof::Authority));
+        assert!(!other.may_follow(&certificate(2, 10).facts, RenewalProof::Authority));
     }
 
     #[test]
     fn the_end_is_near_in_the_last_two_weeks() {
-        let known = renewed(RenewalProof::Authority).certificates;
+        let known = renewed(RenewalProof::Authority);
         assert_eq!([85, 86, 200].map(|day| known.near_end(Time(day * DAY)).is_some()), [false, true, true]);
     }
 }

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use kernel::{ContractId, DomainKey};
 use rear_proto::{
     Code,
-    operator::{Federator, Zone, ZoneId, ZoneRequestNumber, ZoneResponse},
+    operator::{Federator, Origin, Zone, ZoneId, ZoneRequestNumber, ZoneResponse},
 };
 
 use super::{
-    CommandError, HttpPartner, Interconnect, Obstacle, PartnerContact, PartnerLink, Phase, Role, Side,
-    federation_zones::Origin, local_name,
+    CommandError, HttpPartner, Interconnect, Obstacle, PartnerContact, PartnerLink, Phase, Role, Side, local_name,
 };
 
 /// Provides the contracts that run in zones.
@@ -177,6 +176,7 @@ impl Interconnect {
     /// # Errors
     /// When there is no such partner, or another partner has the same certificate.
     pub fn web(&mut self, partner: &DomainKey, web: HttpPartner) -> Result<(), CommandError> {
+        web.state().validate().map_err(CommandError::Refused)?;
         // The certificate alone identifies an HTTP partner.
         for (key, other) in &self.links {
             if key != partner && other.web.as_ref().is_some_and(|known| known.fingerprint == web.fingerprint) {
@@ -277,7 +277,7 @@ impl Interconnect {
             return Err(CommandError::refused(Code::NotFound, text));
         }
 
-        match link.federation_zones().get(zone) {
+        match link.ours.federation_zones.get(zone) {
             // Only the share by name ends. The partner keeps the zone as a member of a federation.
             Some(Origin::Operator | Origin::OwnQuota) => {
                 link.set_origin(zone, Origin::Federation);
@@ -313,7 +313,7 @@ impl Interconnect {
     /// unshared.
     pub fn unshare_all(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
-        let federation_zones = link.federation_zones();
+        let federation_zones = link.ours.federation_zones.clone();
         for zone in federation_zones.keys() {
             link.set_origin(zone, Origin::Federation);
         }

@@ -8,20 +8,15 @@ use std::collections::BTreeSet;
 use kernel::DomainKey;
 use rear_proto::{
     Code, Epoch,
-    extensions::{
-        Extended as _, Extension,
-        statement::{DESCRIPTION, HTTP_PARTNER},
-    },
     limits::MAX_ZONES,
-    operator::{Description, Federator, Statement, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse},
+    operator::{
+        Certificates, Description, Federator, HttpPartnerState, Statement, ZoneId, ZoneInfo, ZoneRequestNumber,
+        ZoneResponse,
+    },
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Certificates, CommandError, PresentedCertificate, RenewalProof};
-
-/// The address, fingerprint, id and certificates of an [`HttpPartner`], for the domain's other supernodes. They don't
-/// get the partner's API key.
-const REPLICATED: Extension<Statement, (String, [u8; 32], String, Certificates)> = HTTP_PARTNER.typed();
+use super::{CommandError, PresentedCertificate, RenewalProof};
 
 /// A partner that speaks HTTP instead of the protocol between nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,8 +32,7 @@ pub struct HttpPartner {
     pub key: String,
     /// Zones that are no longer shared with the partner, until the partner has been told.
     pub unshared: BTreeSet<ZoneId>,
-    /// The history of the partner's certificates. `PartnerLinkRecord` stores this field separately.
-    #[serde(skip)]
+    /// The history of the partner's certificates.
     pub certificates: Certificates,
 }
 
@@ -54,22 +48,16 @@ impl HttpPartner {
         self.id.parse().unwrap_or_else(|_| DomainKey::derive("tombolo web partner 1", &[self.id.as_bytes()]))
     }
 
-    /// Adds the partner's details to the copy of a statement that goes to another supernode, if they fit.
-    pub(super) fn replicate(&self, copy: &mut Statement) {
-        copy.set(REPLICATED, &(self.address.clone(), self.fingerprint, self.id.clone(), self.certificates.clone()));
+    /// Returns what the domain's other supernodes get, which excludes the API key.
+    pub(super) fn state(&self) -> HttpPartnerState {
+        let Self { address, fingerprint, id, certificates, .. } = self.clone();
+        HttpPartnerState { address, fingerprint, id, certificates }
     }
+}
 
-    /// Reads the partner's details from the copy of another supernode's statement.
-    pub(crate) fn replicated(copy: &Statement) -> Option<Self> {
-        let (address, fingerprint, id, certificates) = copy.get(REPLICATED)?;
-        Some(Self { certificates, ..Self::new(address, fingerprint, id, String::new()) })
-    }
-
-    /// Reads the partner's details from the copy of another supernode's statement, and removes them from the copy.
-    pub(super) fn take_replicated(copy: &mut Statement) -> Option<Self> {
-        let web = Self::replicated(copy);
-        copy.unset(REPLICATED);
-        web
+impl From<HttpPartnerState> for HttpPartner {
+    fn from(HttpPartnerState { address, fingerprint, id, certificates }: HttpPartnerState) -> Self {
+        Self { certificates, ..Self::new(address, fingerprint, id, String::new()) }
     }
 }
 
@@ -181,15 +169,8 @@ impl HttpMessage {
 
         theirs.number.changes += 1;
         match self {
-            Self::Description(description) => {
-                let description = description.or(described(theirs).unwrap_or_default());
-                // The field can only hold a complete description, so an incomplete one is kept in an extension.
-                theirs.federator = description.whole();
-                match theirs.federator {
-                    Some(_) => theirs.unset(DESCRIPTION),
-                    None => theirs.set(DESCRIPTION, &description),
-                }
-            }
+            // The link applies a description, because a statement can only hold a complete one.
+            Self::Description(_) => {}
             Self::AccessRequest(request) => {
                 theirs.registers = request;
                 theirs.wants.clear();
@@ -219,22 +200,5 @@ impl HttpMessage {
             }
         }
         Ok(())
-    }
-}
-
-/// Returns a partner's description, which may be incomplete.
-pub(super) fn described(theirs: &Statement) -> Option<Description> {
-    theirs.federator.as_ref().map(Description::from).or_else(|| theirs.get(DESCRIPTION))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_replicated_partner_keeps_its_bytes() {
-        let mut extensions = rear_proto::Extensions::new();
-        REPLICATED.write(&mut extensions, &("a".to_owned(), [9; 32], "i".to_owned(), Certificates::default()));
-        assert_eq!(extensions, [(100, [&b"\x01a"[..], &[9; 32], b"\x01i", &[0; 7]].concat())].into());
     }
 }

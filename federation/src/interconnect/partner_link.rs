@@ -8,22 +8,18 @@ use std::collections::BTreeMap;
 
 use kernel::{DomainKey, NodeId};
 use rear_proto::{
-    Epoch, Extensions,
-    extensions::{
-        Extended as _,
-        statement::{FOLLOWS, FOR_FEDERATIONS, LOAN_ENDED, REGISTERED_FOR_FEDERATIONS, SHARES_ALL},
-    },
+    Epoch,
     flavour::Party,
     operator::{
-        Description, Federator, PartnerLinkState, Quota, Statement, ZoneGrant, ZoneId, ZoneInfo, ZoneRequestNumber,
-        ZoneResponse,
+        Description, Federator, Introductions, PartnerLinkState, Quota, Statement, ZoneGrant, ZoneId, ZoneInfo,
+        ZoneRequestNumber, ZoneResponse,
     },
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
     CommandError,
-    http_partner::{HttpMessage, HttpPartner, described},
+    http_partner::{HttpMessage, HttpPartner},
 };
 
 /// The phase of a registration, either for access to a domain's zones or for one zone. Both sides must agree on it.
@@ -109,38 +105,20 @@ pub struct PartnerLink {
     pub(super) dial: Option<PartnerContact>,
     /// How to reach the partner, if it speaks HTTP.
     pub(crate) web: Option<HttpPartner>,
-    /// The partner's name as the operator's script has written it, if that differs from `name`. `PartnerLinkRecord`
-    /// stores this field separately.
-    #[serde(skip)]
+    /// The partner's name as the operator's script has written it, if that differs from `name`.
     pub(crate) written_name: Option<String>,
-    /// The partner's description in the operator's script. `PartnerLinkRecord` stores this field separately.
-    #[serde(skip)]
+    /// The partner's description in the operator's script.
     pub(crate) planned_description: Option<Box<Description>>,
+    /// What an HTTP partner has said about itself, until that is a complete description.
+    pub(super) partial_description: Option<Box<Description>>,
+    /// Whether the partner has taken back everything that it had lent to this domain.
+    pub(super) has_ended_loan: bool,
 }
-
-/// The extensions of this domain's statement that concern zones. All others are introductions.
-const ABOUT_ZONES: [u16; 5] = [
-    SHARES_ALL.number(),
-    FOR_FEDERATIONS.number(),
-    REGISTERED_FOR_FEDERATIONS.number(),
-    FOLLOWS.number(),
-    LOAN_ENDED.number(),
-];
 
 impl PartnerLink {
     /// Creates an empty link. `run` must be higher each time another supernode takes over the link.
     pub(super) fn new(name: String, run: u32, federator: Option<Federator>) -> Self {
-        let ours = Statement {
-            number: Epoch { starts: run, changes: 0 },
-            federator,
-            registers: None,
-            wants: BTreeMap::new(),
-            admits: None,
-            shares: BTreeMap::new(),
-            grants: BTreeMap::new(),
-            is_gone: false,
-            extensions: Extensions::new(),
-        };
+        let ours = Statement { number: Epoch { starts: run, changes: 0 }, federator, ..Statement::default() };
         Self {
             name,
             ours,
@@ -152,6 +130,8 @@ impl PartnerLink {
             web: None,
             written_name: None,
             planned_description: None,
+            partial_description: None,
+            has_ended_loan: false,
         }
     }
 
@@ -172,16 +152,15 @@ impl PartnerLink {
 
     /// Returns the link in the form that the domain's other supernodes receive.
     pub fn replica(&self, partner: DomainKey) -> PartnerLinkState {
-        let Self { name, mut ours, theirs, quotas, web, .. } = self.clone();
-        if let Some(web) = web {
-            web.replicate(&mut ours);
-        }
-        PartnerLinkState { partner, name, ours, theirs, quotas }
+        let Self { name, ours, theirs, quotas, web, partial_description, has_ended_loan, .. } = self.clone();
+        let web = web.as_ref().map(HttpPartner::state);
+        PartnerLinkState { partner, name, ours, theirs, quotas, web, partial_description, has_ended_loan }
     }
 
     /// Continues the link of another supernode. The statement gets a new run number, and its grants name `supernode`.
     pub fn from_replica(link: PartnerLinkState, run: u32, supernode: NodeId) -> Self {
-        let PartnerLinkState { partner: _, name, mut ours, theirs, quotas } = link;
+        let PartnerLinkState { partner: _, name, mut ours, theirs, quotas, web, partial_description, has_ended_loan } =
+            link;
         let run = run.max(ours.number.starts.saturating_add(1));
         ours.number = Epoch { starts: run, changes: 0 };
         for response in ours.grants.values_mut() {
@@ -190,8 +169,8 @@ impl PartnerLink {
                 grant.epoch = u64::from(run);
             }
         }
-        let web = HttpPartner::take_replicated(&mut ours);
-        Self { ours, theirs, quotas, web, ..Self::new(name, run, None) }
+        let web = web.map(HttpPartner::from);
+        Self { ours, theirs, quotas, web, partial_description, has_ended_loan, ..Self::new(name, run, None) }
     }
 
     /// Returns this domain's statement, unless the partner has received it.
@@ -272,8 +251,14 @@ impl PartnerLink {
     /// # Errors
     /// When the partner names more zones than a domain may have.
     pub fn apply_http_message(&mut self, message: HttpMessage) -> Result<(), CommandError> {
+        let before = self.description().unwrap_or_default();
         // The partner's first message starts from an empty statement.
-        let theirs = self.theirs.get_or_insert_with(|| Self::new(String::new(), 0, None).ours);
+        let theirs = self.theirs.get_or_insert_default();
+        if let HttpMessage::Description(description) = &message {
+            let description = description.clone().or(before);
+            theirs.federator = description.whole();
+            self.partial_description = if theirs.federator.is_some() { None } else { Some(Box::new(description)) };
+        }
         message.apply(theirs)
     }
 
@@ -331,35 +316,24 @@ impl PartnerLink {
         self.theirs.as_ref().filter(|theirs| !theirs.is_gone)
     }
 
-    /// Returns whether this domain's statement names exactly these introductions.
-    pub fn has_introductions(&self, introductions: &Extensions) -> bool {
-        self.ours.extensions.iter().filter(|(id, _)| !ABOUT_ZONES.contains(id)).eq(introductions)
-    }
-
     /// Replaces the introductions in this domain's statement.
-    pub fn set_introductions(&mut self, introductions: Extensions) {
-        self.update_statement(|ours| {
-            ours.extensions.retain(|id, _| ABOUT_ZONES.contains(id));
-            ours.extensions.extend(introductions);
-        });
+    pub fn set_introductions(&mut self, introductions: Introductions) {
+        self.update_statement(|ours| ours.introductions = introductions);
     }
 
     /// Returns the quota for each zone if this domain shares all its zones with the partner, including future zones.
     pub fn shares_all(&self) -> Option<Quota> {
-        self.ours.get(SHARES_ALL)
+        self.ours.shares_all.clone()
     }
 
     /// Starts or stops sharing future zones with the partner. The zones that are already shared stay shared.
     pub fn set_shares_all(&mut self, quota: Option<&Quota>) {
-        self.update_statement(|ours| match quota {
-            Some(quota) => ours.set(SHARES_ALL, quota),
-            None => ours.unset(SHARES_ALL),
-        });
+        self.update_statement(|ours| ours.shares_all = quota.cloned());
     }
 
     /// Returns the partner's description, which may be incomplete.
     pub fn description(&self) -> Option<Description> {
-        described(self.theirs.as_ref()?)
+        self.federator().map(Description::from).or_else(|| self.partial_description.as_deref().cloned())
     }
 
     /// Returns the description with which the operator has planned the partner.

@@ -42,18 +42,19 @@ impl Manager {
             return self.renew_for(cx, from);
         }
 
-        let (token, role) = match self.issuer.tokens().admission(&join.secret, &from, now) {
+        let (token, TokenRecord { role, user, .. }) = match self.issuer.tokens().admission(&join.secret, &from, now) {
             None => return Err(not_a_member()),
             Some(Admission::Repeat(certificate)) => return Ok(certificate),
             Some(Admission::Temporary(digest, token)) => {
                 let certificate = self.own_domain.certify_temporary(now, from, digest, &token);
                 return self.admit_newcomer(cx, from, certificate);
             }
-            Some(Admission::Fresh(token, role)) => (token, role),
+            Some(Admission::Fresh(digest, token)) => (digest, token),
         };
+        self.rosters.check_room(&self.own_domain, &from, user)?;
         let certificate = self.admit_newcomer(cx, from, self.own_domain.certify(now, from, role))?;
 
-        if let Some(&TokenRecord { user, .. }) = self.issuer.use_token(cx, &token, from, &certificate) {
+        if self.issuer.use_token(cx, &token, from, &certificate).is_some() {
             let has_roster_changed = self.rosters.enrol(cx, &self.own_domain, from, user);
             if has_roster_changed {
                 self.send_news(cx);

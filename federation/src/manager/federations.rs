@@ -4,12 +4,7 @@
 //! send each other the governance messages that the other lacks.
 
 use kernel::{Digest, FederationId, NodeId};
-use rear_proto::{
-    Refusal, Response,
-    extensions::{Extended as _, minutes::DELETED},
-    governance::GovernanceMessage,
-    message::GovernanceSync,
-};
+use rear_proto::{Refusal, Response, governance::GovernanceMessage, message::GovernanceSync};
 
 use super::Manager;
 use crate::{
@@ -81,7 +76,7 @@ impl Manager {
                 return;
             }
         };
-        if answer.has(DELETED) {
+        if answer.is_deleted {
             let changed = self.federations.handle_deletion(cx.now, &domain, &federation);
             self.apply_changes(cx, changed);
             return;
@@ -123,7 +118,7 @@ impl Manager {
             self.zones.check_message_rate(cx.now, &domain)?;
         }
 
-        if sync.has(DELETED) {
+        if sync.is_deleted {
             let changed = self.federations.handle_deletion(cx.now, &domain, &sync.federation);
             self.apply_changes(cx, changed);
         }

@@ -3,41 +3,31 @@
 use kernel::{NodeId, Time};
 use rear_proto::{
     Signed,
-    extensions::{
-        Extended as _,
-        hello::{GRANTS_ACCESS, LAST_RECEIVED, RUN},
-    },
     membership::{self, Certificate, Role},
-    message::Hello,
+    message::{Access, Hello, Received},
 };
 
 use super::Manager;
 use crate::{
     messages::Context,
-    partners::{ForeignNode, HAS_ENDED, NodeChange},
+    partners::{ForeignNode, NodeChange},
     peers::limit_addresses,
     view::view,
 };
 
 impl Manager {
-    /// Adds the extensions that are meant for a foreign node to a HELLO.
-    pub(super) fn add_foreign_extensions(&self, to: &NodeId, hello: &mut Hello) {
-        if self.partners.may_know_addresses(&self.own_domain, to) || self.partners.visitors().get(to).is_some() {
-            hello.set(RUN, &self.env.run);
-        }
-
+    /// Adds the state of the partnership to a HELLO, if it is for a supernode of a current or former partner.
+    pub(super) fn add_partner_report(&self, to: &NodeId, hello: &mut Hello) {
         if let Some(partner) = self.partners.partner_of(&self.own_domain, to) {
             let domain = partner.trust.domain().key;
             let grants_access = partner.is_on() && self.federations.business_ban(&self.partners, &domain).is_none();
-            hello.set(GRANTS_ACCESS, &u8::from(grants_access));
-            if let Some(link) = self.interconnect().link(&domain) {
-                hello.set(LAST_RECEIVED, &link.partner_epoch());
-            }
+            hello.access = Some(if grants_access { Access::Granted } else { Access::Denied });
+            hello.received = self.interconnect().link(&domain).map(|link| Received { last: link.partner_epoch() });
         } else if self.own_domain.role() == Role::Supernode
             && self.partners.iter().any(|(_, partner)| !partner.is_live() && partner.lists(to))
         {
             // This is how the supernode of a removed partner learns that the partnership has ended.
-            hello.set(GRANTS_ACCESS, &HAS_ENDED);
+            hello.access = Some(Access::Ended);
         }
     }
 
@@ -84,10 +74,10 @@ impl Manager {
     /// which of this domain's statements the partner has received last.
     fn apply_partner_report(&mut self, cx: &mut Context<'_>, from: &NodeId, hello: &Hello) {
         let Some(domain) = self.partners.note_access(cx.now, from, hello) else { return };
-        if hello.get(GRANTS_ACCESS) == Some(HAS_ENDED) {
+        if hello.access == Some(Access::Ended) {
             self.zones.partner_left(cx, &mut self.env, view!(self), domain);
-        } else if let Some(number) = hello.get(LAST_RECEIVED) {
-            self.zones.statement_received(cx, &mut self.env, view!(self), domain, number);
+        } else if let Some(received) = hello.received {
+            self.zones.statement_received(cx, &mut self.env, view!(self), domain, received.last);
         }
         self.federations.sync_with(cx, &mut self.env, &self.peers, &self.own_domain, &self.partners, *from);
         self.receipts.signer_connected(&mut self.env, cx.now, from);

@@ -8,14 +8,7 @@ use std::sync::Arc;
 
 use kernel::{DomainKey, NodeId, OutgoingRequestId, Ticket, Time};
 use rear_proto::{
-    Code, Extensions, Refusal, Request, Response, Signed,
-    extensions::{
-        Extended as _,
-        hello::{KNOWN_MEMBERS, NUMBER, RUN, UNANSWERED},
-    },
-    flavour::Party,
-    membership::Descriptor,
-    message::Hello,
+    Code, Epoch, Refusal, Request, Response, Signed, flavour::Party, membership::Descriptor, message::Hello,
 };
 
 use super::Manager;
@@ -83,27 +76,27 @@ impl Manager {
             descriptor: self.own_domain.trust().and_then(|trust| trust.descriptor().cloned()),
             addresses,
             now,
-            extensions: Extensions::new(),
+            // A lost response may have contained the peer's list of members, so ask the peer to send that list again.
+            is_unanswered: self.peers.get(to).is_some_and(|peer| peer.unanswered > 0),
+            ..Hello::default()
         };
 
         self.own_domain.add_known_members(&mut self.env, &mut self.peers, now, to, &mut hello);
         if is_member {
-            hello.set(RUN, &self.env.run);
-            self.own_domain.add_name(&mut hello);
+            hello.name = self.own_domain.name(&self.me).map(str::to_owned);
+            hello.outer_addresses = self.own_domain.outer_addresses();
             self.rosters.add_roster(&mut hello);
-            self.own_domain.add_outer_addresses(&mut hello);
         } else {
-            self.add_foreign_extensions(to, &mut hello);
+            self.add_partner_report(to, &mut hello);
         }
 
-        // Messages can overtake each other. The run and the number together tell the receiver which HELLO is newest.
-        if hello.has(RUN) {
+        // Messages can overtake each other, so the receiver needs the number to tell which HELLO is newest.
+        if is_member
+            || self.partners.may_know_addresses(&self.own_domain, to)
+            || self.partners.visitors().get(to).is_some()
+        {
             self.hello_number += 1;
-            hello.set(NUMBER, &self.hello_number);
-        }
-        // A lost response may have contained the peer's list of members, so ask the peer to send that list again.
-        if self.peers.get(to).is_some_and(|peer| peer.unanswered > 0) {
-            hello.mark(UNANSWERED);
+            hello.number = Some(Epoch { starts: self.env.run, changes: self.hello_number });
         }
         hello
     }
@@ -188,7 +181,7 @@ impl Manager {
         } else {
             hello
         };
-        let Hello { credentials, descriptor, addresses, extensions: _, now: sender_time } = hello;
+        let Hello { credentials, descriptor, addresses, now: sender_time, .. } = hello;
 
         // Check the credentials before the description, which is long, and is only read if its sender is certified.
         let mut has_news = false;
@@ -207,9 +200,9 @@ impl Manager {
             }
             self.admit(cx, from, &credentials.certificate, limit_addresses(addresses.clone()));
 
-            // A node leaves its addresses out if it doesn't know the receiver as a member, and then leaves out its run,
-            // too. An empty list therefore only means that the sender has no addresses if the run is present.
-            let has_no_addresses = is_certified && addresses.is_empty() && hello.has(RUN);
+            // A node leaves its addresses out if it doesn't know the receiver as a member, and then leaves out the
+            // number, too. An empty list therefore only means that the sender has no addresses if there is a number.
+            let has_no_addresses = is_certified && addresses.is_empty() && hello.number.is_some();
             if has_no_addresses {
                 let had_addresses = self.own_domain.forget_addresses(cx, from);
                 if had_addresses {
@@ -239,7 +232,9 @@ impl Manager {
 
         self.peers.compare_clock(now, &from, *sender_time);
         if self.own_domain.is_live(now, &from) {
-            self.own_domain.learn_name(cx, from, hello);
+            if let Some(name) = &hello.name {
+                self.own_domain.learn_name(cx, from, name);
+            }
             self.rosters.learn_roster(cx, &self.own_domain, from, hello);
         }
         let reported_elsewhere = self.apply_known_members(cx, &from, hello);
@@ -249,7 +244,7 @@ impl Manager {
             self.announce_peer(cx, from);
         }
         // The sender has missed a response, which may have been the one with the list of members.
-        if hello.has(UNANSWERED) {
+        if hello.is_unanswered {
             self.peers.set_sent_members(&from, false);
         }
         self.own_domain.heard_from(now, &from);
@@ -310,8 +305,6 @@ impl Manager {
 
 /// Returns a HELLO without the facts that a later HELLO may have changed: the sender's addresses and its reports.
 fn without_state(hello: &Hello) -> Hello {
-    let Hello { credentials, descriptor, now, extensions, .. } = hello.clone();
-    let lasting = [KNOWN_MEMBERS.number(), UNANSWERED.number()];
-    let extensions = extensions.into_iter().filter(|(number, _)| lasting.contains(number)).collect();
-    Hello { credentials, descriptor, addresses: Vec::new(), now, extensions }
+    let Hello { credentials, descriptor, now, known_members, is_unanswered, .. } = hello.clone();
+    Hello { credentials, descriptor, now, is_unanswered, known_members, ..Hello::default() }
 }

@@ -9,7 +9,6 @@
 use kernel::{DomainKey, NodeId, OutgoingRequestId, Reach, Ticket, Time};
 use rear_proto::{
     Code, Refusal, Request, Response,
-    extensions::{Extended as _, accept, accepted},
     flavour::{Domain, Party},
     limits::MAX_LABEL,
     message::{Accept, Accepted},
@@ -86,9 +85,7 @@ impl Manager {
             // The token replies to an invitation of this domain, so this domain is the inviter although it sends
             // ACCEPT.
             self.check_redeemable(&replied, &token.domain)?;
-            if let Some(pool) = self.federations.pool_of(&replied) {
-                accept.set(accept::POOL, &pool);
-            }
+            accept.pool = self.federations.pool_of(&replied);
         } else {
             self.partners.check_name(&self.own_domain, self.zones.interconnect(), name, Some(&token.domain.key))?;
             self.partners.check_known(&token.domain.key, name)?;
@@ -98,9 +95,7 @@ impl Manager {
             return Err(Refusal::new(Code::Overloaded, text));
         }
 
-        if let Some(message) = &message {
-            accept.set(accept::MESSAGE, message);
-        }
+        accept.message = message.unwrap_or_default();
         let Party { node, addresses } = token.inviter.clone();
         let to = Party { node, addresses: limit_addresses(addresses) };
         let deadline = self.config.accept_deadline;
@@ -152,7 +147,7 @@ impl Manager {
 
         // If the secret is that of a reply, the sender is the inviter, and this domain joins its pool or borrows from
         // it.
-        match (&invitation.grant, accept.get(accept::POOL)) {
+        match (&invitation.grant, accept.pool) {
             (Grant::Reply(_), Some(pool)) => self.join_pool(cx, pool, domain),
             (Grant::Reply(_), None) if invitation.used.is_none() => {
                 // This fails if another supernode manages the partner.
@@ -162,13 +157,8 @@ impl Manager {
         }
 
         // The response introduces this supernode with the same fields as an ACCEPT would, without the secret.
-        let Accept { credentials, descriptor, addresses, extensions, .. } =
-            self.own_domain.accept_request(NO_SECRET)?;
-        let mut accepted = Accepted { credentials, descriptor, addresses, extensions };
-        if let Some(pool) = self.federations.pool_of(&invitation) {
-            accepted.set(accepted::POOL, &pool);
-        }
-        Ok(accepted)
+        let Accept { credentials, descriptor, addresses, .. } = self.own_domain.accept_request(NO_SECRET)?;
+        Ok(Accepted { credentials, descriptor, addresses, pool: self.federations.pool_of(&invitation) })
     }
 
     /// Verifies that the sender of an ACCEPT is a supernode of `domain`.
@@ -261,8 +251,8 @@ impl Manager {
 
         // Joining a pool needs the operator's consent, which only the use of an invitation gives.
         let is_invited = !is_planned && token.secret != NO_SECRET;
-        let pool = if is_invited { accepted.get(accepted::POOL) } else { None };
-        let Accepted { credentials, descriptor, addresses, extensions: _ } = accepted;
+        let Accepted { credentials, descriptor, addresses, pool } = accepted;
+        let pool = pool.filter(|_| is_invited);
         let domain = token.domain.key;
         let Some(trust) = self.partners.verify_supernode(cx.now, &node, &domain, &credentials, descriptor.as_ref())
         else {

@@ -6,13 +6,12 @@
 use kernel::NodeId;
 use rear_proto::{
     Request,
-    extensions::{Extended as _, hello::KNOWN_MEMBERS},
     flavour::Party,
-    message::Hello,
+    message::{Hello, KnownMember},
 };
 
 use super::Manager;
-use crate::{env::PendingRequest, membership::MAX_MEMBERS, messages::Context, peers::limit_addresses};
+use crate::{env::PendingRequest, messages::Context};
 
 /// The most members that one HELLO makes this node look for at other addresses. Usually there is no duplicate, and the
 /// sender just hasn't heard yet that the members have moved.
@@ -70,13 +69,9 @@ impl Manager {
         if !self.own_domain.is_live(cx.now, from) {
             return Vec::new();
         }
-        let Some(known_members) = hello.get(KNOWN_MEMBERS) else { return Vec::new() };
-        // `None` if any of the certificates is unreadable.
-        let named_nodes: Option<Vec<NodeId>> =
-            known_members.iter().map(|(certificate, _)| certificate.claimed().map(|claimed| claimed.node)).collect();
 
         let mut reported_elsewhere = Vec::new();
-        for (certificate, addresses) in known_members.into_iter().take(MAX_MEMBERS) {
+        for KnownMember { certificate, addresses, .. } in &hello.known_members {
             let Some(claimed) = certificate.claimed() else { continue };
             let node = claimed.node;
             let known = self.own_domain.members().get(&node);
@@ -86,7 +81,7 @@ impl Manager {
             // then.
             if has_addresses && known.is_some_and(|known| known.expires >= claimed.expires) {
                 let may_look = node != *from && reported_elsewhere.len() < MAX_DUPLICATE_CHECKS;
-                if may_look && self.try_addresses(cx, node, limit_addresses(addresses)) {
+                if may_look && self.try_addresses(cx, node, addresses.clone()) {
                     reported_elsewhere.push(node);
                 }
                 continue;
@@ -94,15 +89,24 @@ impl Manager {
 
             // A connected member has reported its addresses itself, even if it has none, so it needs no hints.
             let has_reported = self.peers.is_announced(&node);
-            let hints = if has_addresses || has_reported { Vec::new() } else { limit_addresses(addresses) };
-            let is_member = self.admit(cx, node, &certificate, hints);
+            let hints = if has_addresses || has_reported { Vec::new() } else { addresses.clone() };
+            let is_member = self.admit(cx, node, certificate, hints);
             if is_member && let Some(member) = self.own_domain.members().get(&node) {
                 let addresses = member.addresses.to_vec();
                 self.keep_connected(cx, Party { node, addresses });
             }
         }
 
-        self.own_domain.learn_known_names(cx, &self.peers, &named_nodes.unwrap_or_default(), hello);
+        // Connected members have reported their names themselves.
+        for member in &hello.known_members {
+            if let Some(name) = &member.name
+                && let Some(node) = member.certificate.claimed().map(|claimed| claimed.node)
+                && self.own_domain.members().contains(&node)
+                && !self.peers.is_connected(&node)
+            {
+                self.own_domain.learn_name(cx, node, name);
+            }
+        }
         reported_elsewhere
     }
 }

@@ -9,9 +9,7 @@ use kernel::{ContractId, DomainKey, FederationId, NodeId, Resources, Time};
 use manager_messages::Customer;
 use rear_proto::{
     Code, Flavour, Refusal,
-    extensions::{Extended as _, statement::NAMED},
     flavour::{Domain, Party},
-    limits::MAX_ADDRESSES,
     membership::Role,
     operator::{Guarantees, Zone, ZoneId},
     partner::PartnerToken,
@@ -175,9 +173,9 @@ impl Manager {
         let mut introduced = Vec::new();
         for (_, link) in self.interconnect().links() {
             let Some(statement) = link.partner_statement() else { continue };
-            for (domain, at) in statement.get(NAMED).unwrap_or_default() {
+            for (domain, at) in statement.introductions.named.iter().cloned() {
                 let is_new = Some(domain.key) != own_key && self.partners.get_live(&domain.key).is_none();
-                if is_new && at.addresses.len() <= MAX_ADDRESSES {
+                if is_new {
                     introduced.push(IntroducedDomain { domain, at, via: link.name().to_owned() });
                 }
             }

@@ -7,36 +7,20 @@
 //! from HELLOs. Each supernode also tells members its outer addresses, since any issuer may sign the description.
 
 use kernel::NodeId;
-use rear_proto::{
-    extensions::{Extended as _, hello::OUTER_ADDRESSES},
-    flavour::Party,
-    membership::Role,
-    message::Hello,
-};
+use rear_proto::{flavour::Party, membership::Role, message::Hello};
 
 use super::OwnDomain;
 use crate::peers::limit_addresses;
 
-/// Maximum number of outer addresses: as many as fit into [`OUTER_ADDRESSES`], even at the greatest length. They must
-/// all fit, because all issuers must list the same addresses in the description.
-const MAX_OUTER: usize = 15;
-
 impl OwnDomain {
     /// Returns the configured outer addresses; none if other domains get all addresses.
     pub fn outer_addresses(&self) -> Vec<String> {
-        limit_addresses(self.config.outer_addresses.clone()).into_iter().take(MAX_OUTER).collect()
+        limit_addresses(self.config.outer_addresses.clone())
     }
 
     /// Returns the addresses of this node that other domains get.
     pub(crate) fn addresses_for_others(&self) -> Vec<String> {
         if self.config.outer_addresses.is_empty() { self.addresses.clone() } else { self.outer_addresses() }
-    }
-
-    /// Adds the outer addresses to a HELLO for a member.
-    pub(crate) fn add_outer_addresses(&self, hello: &mut Hello) {
-        if !self.config.outer_addresses.is_empty() {
-            hello.set(OUTER_ADDRESSES, &self.outer_addresses());
-        }
     }
 
     /// Learns from the HELLO of a certified member whether it is a supernode with outer addresses. Returns whether this
@@ -48,7 +32,7 @@ impl OwnDomain {
             return false;
         }
 
-        let outer = limit_addresses(hello.get(OUTER_ADDRESSES).unwrap_or_default());
+        let outer = hello.outer_addresses.clone();
         self.outer.retain(|node, _| *node == from || self.members.contains(node));
         let previous = self.outer.insert(from, outer.clone());
         previous != Some(outer)

@@ -3,7 +3,7 @@
 use kernel::Time;
 use manager_messages::{ToContract, ToDiscovery};
 use rear_proto::{
-    Code, Extensions, Refusal,
+    Code, Refusal,
     flavour::{Domain, Party},
     local::DomainSecret,
     membership::{Certificate, Credentials, Role},
@@ -97,7 +97,8 @@ impl OwnDomain {
             credentials: self.credentials().ok_or_else(not_a_member)?,
             descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
             addresses: self.addresses_for_others(),
-            extensions: Extensions::new(),
+            message: String::new(),
+            pool: None,
         })
     }
 

@@ -22,9 +22,9 @@ use crate::{
     timers::Timer,
 };
 
-/// Maximum number of members that one issuer may assign to users. A roster of this size fits into a HELLO, even with
-/// the longest names and limits.
-const MAX_NAMED_MEMBERS: usize = 128;
+/// Maximum number of members that one issuer may invite for users. That leaves half of the roster for former members
+/// that return.
+const MAX_NAMED_MEMBERS: usize = rear_proto::limits::MAX_ROSTER / 2;
 
 /// The nodes that a token admits.
 #[derive(Debug, Clone, Copy)]

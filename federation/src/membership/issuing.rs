@@ -2,8 +2,7 @@
 
 use kernel::{NodeId, Span, Time};
 use rear_proto::{
-    Code, Extensions, Refusal, Response, Row, Signed,
-    extensions::{Extended as _, joined::SECRET},
+    Code, Refusal, Response, Row, Signed,
     flavour::Party,
     membership::{Certificate, Credentials, Role},
     message::Joined,
@@ -56,17 +55,12 @@ impl OwnDomain {
             .collect();
 
         let is_supernode = certificate.claimed().is_some_and(|certificate| certificate.role == Role::Supernode);
-        let mut joined = Joined {
+        Response::Joined(Joined {
             credentials: Credentials { list: trust.list().clone(), certificate },
             descriptor: trust.descriptor().cloned(),
             peers: first_contacts,
-            extensions: Extensions::new(),
-        };
-        // Only supernodes receive the secret that they share.
-        if is_supernode && let Some(secret) = &self.secret {
-            joined.set(SECRET, &secret.0);
-        }
-        Response::Joined(joined)
+            secret: self.secret.as_ref().filter(|_| is_supernode).map(|secret| secret.0),
+        })
     }
 
     /// Checks that this node has an address to put into a token, and that the token's lifetime is allowed. `invitee`

@@ -1,31 +1,24 @@
 //! Peer exchange: a HELLO between members names other members and contains their certificates, so that two members
 //! without each other's addresses can meet through a third.
 //!
-//! The members are in the extension [`KNOWN_MEMBERS`]. A certificate proves membership, whoever sends it. An address is
-//! only a hint, until the node itself reports its addresses. A hint that contradicts the known addresses is tried too:
-//! a disconnected member may have moved, and a connected one may have a duplicate that is connected to other members.
+//! A certificate proves membership, whoever sends it. An address is only a hint, until the node itself reports its
+//! addresses. A hint that contradicts the known addresses is tried too: a disconnected member may have moved, and a
+//! connected one may have a duplicate that is connected to other members.
 
 use kernel::{NodeId, Time};
 use rear_proto::{
-    Signed,
-    extensions::{Extended as _, hello::KNOWN_MEMBERS},
-    limits::{MAX_ADDRESSES, MAX_EXTENSION},
-    membership::Certificate,
-    message::Hello,
-    wire::codec,
+    limits::MAX_KNOWN_MEMBERS,
+    message::{Hello, KnownMember},
 };
 
 use super::{Member, OwnDomain};
-use crate::{env::Env, peers::Peers};
-
-/// Maximum number of members to read from one extension; more do not fit.
-pub(crate) const MAX_MEMBERS: usize = 32;
-
-/// A member's certificate and addresses.
-type KnownMember = (Signed<Certificate>, Vec<String>);
+use crate::{
+    env::Env,
+    peers::{Peers, limit_addresses},
+};
 
 impl OwnDomain {
-    /// Adds as many known members as fit to a HELLO for the node `to`: connected ones first, in varying order.
+    /// Adds a sample of the known members to a HELLO for the node `to`: connected ones first, in varying order.
     ///
     /// Only members receive this list, and only once per connection: nodes that connect later hear about `to`, and dial
     /// it. A node without known addresses can't be dialled, so it receives the list each time and dials the others
@@ -49,13 +42,12 @@ impl OwnDomain {
             }
         }
 
-        // Start at a random member, so that it isn't always the same ones that don't fit. The stable sort keeps that
-        // order.
+        // Start at a random member, so that it isn't always the same ones that are left out. The stable sort keeps
+        // that order.
         let mut others: Vec<NodeId> = self.reachable_members(now, to).map(|(node, _)| *node).collect();
         let start = usize::try_from(env.rng.below(others.len() as u64)).unwrap_or(0);
         others.rotate_left(start);
         others.sort_by_key(|node| !peers.is_connected(node));
-        others.truncate(MAX_MEMBERS);
         self.add_members(hello, &others);
     }
 
@@ -71,30 +63,17 @@ impl OwnDomain {
             .filter(move |(node, _)| *node != except && !self.is_revoked(node) && !self.is_temporary(node))
     }
 
-    /// Adds as many of these members as fit to a HELLO, unless it names others already.
+    /// Adds the first [`MAX_KNOWN_MEMBERS`] of these members to a HELLO, unless it names others already.
     pub(crate) fn add_members(&self, hello: &mut Hello, members: &[NodeId]) {
-        if hello.has(KNOWN_MEMBERS) {
+        if !hello.known_members.is_empty() {
             return;
         }
-
-        let mut known: Vec<KnownMember> = Vec::new();
-        let mut nodes = Vec::new();
-        // The length prefix of the list takes up to three bytes.
-        let mut bytes = 3;
-        for member in members.iter().filter_map(|node| self.members.get(node)) {
-            let addresses = member.addresses.iter().take(MAX_ADDRESSES).cloned().collect();
-            let entry = (member.certificate().clone(), addresses);
-            bytes += codec::size(&entry);
-            if bytes > MAX_EXTENSION || known.len() == MAX_MEMBERS {
-                break;
-            }
-            known.push(entry);
-            nodes.push(*member.node());
-        }
-
-        if !known.is_empty() {
-            hello.set(KNOWN_MEMBERS, &known);
-            self.add_known_names(&nodes, hello);
+        for member in members.iter().filter_map(|node| self.members.get(node)).take(MAX_KNOWN_MEMBERS) {
+            hello.known_members.push(KnownMember {
+                certificate: member.certificate().clone(),
+                addresses: limit_addresses(member.addresses.to_vec()),
+                name: self.names.get(member.node()).cloned(),
+            });
         }
     }
 }

@@ -9,13 +9,8 @@ use std::collections::BTreeMap;
 use kernel::{NodeId, Resources};
 use manager_messages::{Roster, ToContract, ToOrchestrator};
 use rear_proto::{
-    Code, RecordError, Refusal, Table,
-    extensions::{Extended as _, hello::USERS},
-    message::Hello,
-    operator::Quota,
-    record::decode,
+    Code, RecordError, Refusal, Table, limits::MAX_ROSTER, message::Hello, operator::Quota, record::decode,
     user::UserName,
-    wire::codec,
 };
 
 use super::OwnDomain;
@@ -58,6 +53,26 @@ impl Rosters {
     /// Returns the user for whom this node was invited.
     pub fn node_user(&self) -> Option<UserName> {
         self.rosters.values().rev().find_map(|roster| roster.users.get(&self.me).copied())
+    }
+
+    /// Refuses a node that [`Self::enrol`] would add to a full roster. Invitations for users stop well before that, but
+    /// former members return with their users whatever their tokens say.
+    pub(crate) fn check_room(
+        &self,
+        own_domain: &OwnDomain,
+        node: &NodeId,
+        user: Option<UserName>,
+    ) -> Result<(), Refusal> {
+        let users = self.invited_members(own_domain);
+        let has_user = user.is_some() || self.lapsed.contains_key(node);
+        if !has_user || users.contains_key(node) || users.len() < MAX_ROSTER {
+            return Ok(());
+        }
+        let text = format!(
+            "{MAX_ROSTER} member nodes are assigned to users, which is the maximum: ask the operator to remove unused \
+             members with `tombolo domain remove`"
+        );
+        Err(Refusal::new(Code::Overloaded, text))
     }
 
     /// Records the user of a node that has just joined. A node that rejoins with a token that names no user keeps the
@@ -115,19 +130,14 @@ impl Rosters {
 
     /// Adds this node's roster to a HELLO for a member.
     pub(crate) fn add_roster(&self, hello: &mut Hello) {
-        if let Some(roster) = self.rosters.get(&self.me) {
-            hello.set(USERS, &codec::encode(roster));
-        }
+        hello.roster = self.rosters.get(&self.me).cloned().map(Box::new);
     }
 
     /// Learns the roster in a member's HELLO, if that member is an issuer.
     pub(crate) fn learn_roster(&mut self, cx: &mut Context<'_>, own_domain: &OwnDomain, from: NodeId, hello: &Hello) {
         let is_from_issuer = own_domain.trust().is_some_and(|trust| trust.is_issuer(&from));
-        if is_from_issuer
-            && let Some(bytes) = hello.get(USERS)
-            && let Ok(roster) = codec::decode(&bytes)
-        {
-            self.store_roster(cx, from, roster);
+        if is_from_issuer && let Some(roster) = hello.roster.as_deref() {
+            self.store_roster(cx, from, roster.clone());
         }
     }
 

@@ -10,8 +10,8 @@ pub(crate) type Tokens = Secrets<TokenRecord>;
 
 /// The certificate that a secret entitles a node to.
 pub(crate) enum Admission {
-    /// The token with this digest is unused, so the node gets a new certificate with this role.
-    Fresh(Digest, rear_proto::membership::Role),
+    /// The token with this digest is unused, so the node gets a new certificate.
+    Fresh(Digest, TokenRecord),
     /// The same node has used the token before, and gets the same certificate again.
     Repeat(Signed<Certificate>),
     /// The token with this digest admits any number of temporary members.
@@ -28,7 +28,7 @@ impl Tokens {
         }
         match &record.used {
             None if record.is_temporary => Some(Admission::Temporary(*digest, record.clone())),
-            None => Some(Admission::Fresh(*digest, record.role)),
+            None => Some(Admission::Fresh(*digest, record.clone())),
             Some((used_by, certificate)) if used_by == node => Some(Admission::Repeat(certificate.clone())),
             Some(_) => None,
         }

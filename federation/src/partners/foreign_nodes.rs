@@ -8,12 +8,11 @@ use std::sync::Arc;
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
     Signed,
-    extensions::{Extended as _, hello::GRANTS_ACCESS},
     flavour::Party,
     limits::{MAX_ADDRESSES, MAX_SUPERNODES},
     local::Realm,
     membership::{self, Certificate, Credentials, Descriptor, Role},
-    message::Hello,
+    message::{Access, Hello},
     signed::alike,
 };
 
@@ -27,9 +26,6 @@ use crate::{
     record::{self, ForeignRecord},
     timers::Timer,
 };
-
-/// Value of [`GRANTS_ACCESS`] for a domain that is no longer a partner.
-pub(crate) const HAS_ENDED: u8 = 2;
 
 /// Maximum number of changes to a partner's issuer list or description within `rate_window`.
 ///
@@ -180,10 +176,8 @@ impl Partners {
         let domain = self.foreign.get(from).filter(|foreign| foreign.role == Role::Supernode)?.domain;
         let partner = self.get_mut(&domain)?;
         partner.last_heard = Some(now);
-        match hello.get(GRANTS_ACCESS) {
-            Some(1) => partner.grants_access = Some(true),
-            Some(0 | HAS_ENDED) => partner.grants_access = Some(false),
-            Some(_) | None => {}
+        if let Some(access) = hello.access {
+            partner.grants_access = Some(access == Access::Granted);
         }
         Some(domain)
     }

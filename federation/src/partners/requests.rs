@@ -13,15 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::{DomainKey, NodeId, Span, Time};
 use rear_proto::{
-    Code, Refusal,
-    extensions::{
-        Extended as _,
-        accept::{MESSAGE, POOL},
-    },
-    flavour::Domain,
-    limits::MAX_TEXT,
-    membership::Credentials,
-    message::Accept,
+    Code, Refusal, flavour::Domain, limits::MAX_REQUEST_MESSAGE, membership::Credentials, message::Accept,
 };
 
 use super::{
@@ -213,7 +205,7 @@ impl PartnerRequests {
         }
         // A member of a pool asks automatically, and may know of its admission earlier than this node does. The
         // operator isn't asked about such a request.
-        if !self.config.requests || accept.has(POOL) {
+        if !self.config.requests || accept.pool.is_some() {
             return Err(not_a_member());
         }
         if self.waiting.get(&domain).is_some_and(|known| known.is_rejected) {
@@ -241,7 +233,7 @@ impl PartnerRequests {
             source,
             credentials: accept.credentials.clone(),
             addresses: limit_addresses(accept.addresses.clone()),
-            message: accept.get(MESSAGE).unwrap_or_default().chars().take(MAX_TEXT / 8).collect(),
+            message: accept.message.clone(),
             // A repeated request keeps the time of the first one.
             since: self.waiting.get(&domain).map_or(now, |known| known.since),
             is_rejected: false,
@@ -327,7 +319,7 @@ impl PartnerRequests {
             self.platforms.remove(&loser);
         }
 
-        request.message = request.message.chars().take(MAX_TEXT / 8).collect();
+        request.message = request.message.chars().take(MAX_REQUEST_MESSAGE).collect();
         self.platforms.insert(key, WaitingPlatform { request, since: now, is_rejected: false });
         Ok(())
     }

@@ -1,15 +1,7 @@
 //! The state of the HELLO exchange with each connected node, including the comparison of clocks.
 
 use kernel::{NodeId, OutgoingRequestId, Time};
-use rear_proto::{
-    Refusal, Response,
-    extensions::{
-        Extended as _,
-        hello::{NUMBER, RUN},
-    },
-    flavour::Party,
-    message::Hello,
-};
+use rear_proto::{Refusal, Response, flavour::Party, message::Hello};
 
 use super::{
     Peers,
@@ -82,23 +74,20 @@ impl Peers {
     /// Returns whether a later HELLO of the node has already arrived, which is possible because messages can overtake
     /// each other. If not, remembers this HELLO as the latest.
     pub(crate) fn is_outdated(&mut self, node: &NodeId, hello: &Hello) -> bool {
-        let Some(run) = hello.extensions.get(&RUN.number()) else { return false };
-        let Some(number) = hello.extensions.get(&NUMBER.number()) else { return false };
+        let Some(number) = hello.number else { return false };
         let Some(peer) = self.by_node.get_mut(node) else { return false };
 
-        // Both numbers are big-endian, so their bytes have the same order as their values.
-        let position = (run.clone(), number.clone());
-        if position < peer.last_hello {
+        if number < peer.last_hello {
             return true;
         }
-        peer.last_hello = position;
+        peer.last_hello = number;
         false
     }
 
     /// Returns whether a node has restarted since its last HELLO. If so, it must be announced and sent the known
     /// members again.
     pub(crate) fn detect_restart(&mut self, node: NodeId, hello: &Hello) -> bool {
-        let Some(run) = hello.get(RUN) else { return false };
+        let Some(run) = hello.number.map(|number| number.starts) else { return false };
         let Some(peer) = self.by_node.get_mut(&node) else { return false };
 
         let previous_run = peer.run.replace(run);

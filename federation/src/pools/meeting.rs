@@ -7,10 +7,7 @@
 use std::collections::btree_map::Entry;
 
 use kernel::{Backoff, DomainKey, Span, Time};
-use rear_proto::{
-    Request,
-    extensions::{Extended as _, accept},
-};
+use rear_proto::Request;
 
 use super::Pools;
 use crate::{
@@ -66,7 +63,7 @@ impl Pools {
             && let Some((id, pool, _)) = view.federations.common_pool(interconnect, &key)
             && let Ok(mut accept) = view.own_domain.accept_request(NO_SECRET)
         {
-            accept.set(accept::POOL, &(id, pool.name.clone()));
+            accept.pool = Some((id, pool.name.clone()));
             let deadline = self.config.accept_deadline;
             env.send_request_within(cx, PendingRequest::Meet(key), to.clone(), Request::Accept(accept), deadline);
         } else {

@@ -8,9 +8,8 @@ use kernel::{DomainKey, FederationId, Resources};
 use manager_messages::ToRear;
 use rear_proto::{
     Code, Refusal,
-    limits::MAX_EXTENSION,
+    limits::MAX_FEDERATION_SHARES,
     operator::{Quota, ZoneId, ZoneRequestNumber},
-    wire::codec,
 };
 
 use super::Zones;
@@ -53,8 +52,7 @@ impl Zones {
         if let Some(limit) = limit {
             *member_limit = limit;
         }
-        // The domain's other supernodes receive all shares in one extension, so the shares must fit into it.
-        if codec::size(&shares) > MAX_EXTENSION {
+        if shares.len() > MAX_FEDERATION_SHARES {
             let text = format!(
                 "this supernode has reached its limit of {} zones shared with federations: unshare one first",
                 self.federation_shares.len()

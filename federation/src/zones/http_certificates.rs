@@ -61,9 +61,9 @@ impl Zones {
         let accepts_renewals = self.config.renewals;
         let overlap_end = cx.now + self.config.renewal_overlap;
         // The gateway's check only counts if the certificate that it has compared with is still the current one.
-        let renewable = self.web_mut(&partner).filter(|web| {
-            accepts_renewals && web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof)
-        });
+        let renewable = self
+            .web_mut(&partner)
+            .filter(|web| accepts_renewals && web.fingerprint == replaces && web.may_follow(&next.facts, proof));
         let Some(web) = renewable else {
             return Err(Refusal::new(
                 Code::Closed,
@@ -101,7 +101,7 @@ impl Zones {
                 .replicas
                 .links(view.own_domain)
                 .filter(|link| link.partner != partner)
-                .filter_map(|link| HttpPartner::replicated(&link.ours))
+                .filter_map(|link| link.web.clone().map(HttpPartner::from))
                 .any(|other| names_of(&other) == Some(names));
         if !has_namesake {
             return;
@@ -109,7 +109,7 @@ impl Zones {
 
         for namesake in namesakes_here {
             let Some(web) = self.web_mut(&namesake) else { continue };
-            let is_news = web.certificates.share_names();
+            let is_news = web.share_names();
             if is_news {
                 self.link_changed(cx, env, view, namesake);
             }
@@ -123,5 +123,5 @@ impl Zones {
 
 /// Returns the digest of the names in a partner's current certificate, once the partner has presented it.
 fn names_of(web: &HttpPartner) -> Option<[u8; 32]> {
-    web.certificates.current().map(|current| current.names)
+    web.certificates.current.map(|current| current.names)
 }

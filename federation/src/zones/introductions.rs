@@ -1,22 +1,18 @@
 //! Introductions: names this domain's partners to each other, so that they can ask each other to become partners.
 //!
-//! This domain and both partners must allow it. The introductions are extensions of the statements that the partners
+//! This domain and both partners must allow it. The introductions are part of the statements that the partners
 //! receive anyway.
 
 use kernel::DomainKey;
 use rear_proto::{
-    Extensions,
-    extensions::{
-        Extended as _,
-        statement::{MAY_BE_NAMED, NAMED},
-    },
     flavour::{Domain, Party},
-    limits::MAX_EXTENSION,
-    wire::codec,
+    operator::Introductions,
 };
 
 use super::Zones;
-use crate::{env::Env, interconnect::PartnerLink, messages::Context, view::DomainView};
+use crate::{
+    env::Env, federations::with_best_addresses, interconnect::PartnerLink, messages::Context, view::DomainView,
+};
 
 impl Zones {
     /// Returns the partners that allow this domain to introduce them to others, each with one of its supernodes.
@@ -36,36 +32,18 @@ impl Zones {
         }))
     }
 
-    /// Returns the extensions that introduce other domains to the partner `to`.
-    pub(super) fn introductions(&self, view: DomainView<'_>, to: &DomainKey) -> Extensions {
-        let mut extensions = Extensions::new();
-        // The members of a pool are introduced whatever the configuration says.
-        view.federations.introduce_pool_members(view.peers, view.own_domain, view.partners, to, &mut extensions);
-        if !self.config.introductions {
-            return extensions;
-        }
-
+    /// Returns the introductions of other domains to the partner `to`.
+    pub(super) fn introductions(&self, view: DomainView<'_>, to: &DomainKey) -> Introductions {
         // A partner only learns of the others if it allows them to learn of it.
         let mut named = Vec::new();
         if self.interconnect.link(to).is_some_and(may_be_named)
             && let Some(others) = self.introducible(view)
         {
-            // The size starts with room for the encoded length of the list.
-            let mut bytes = 3;
-            for introduction in others.filter(|(domain, _)| domain.key != *to) {
-                bytes += codec::size(&introduction);
-                if bytes > MAX_EXTENSION {
-                    break;
-                }
-                named.push(introduction);
-            }
+            named = with_best_addresses(others.filter(|(domain, _)| domain.key != *to).collect());
         }
-
-        MAY_BE_NAMED.write(&mut extensions, &());
-        if !named.is_empty() {
-            NAMED.write(&mut extensions, &named);
-        }
-        extensions
+        // The members of a pool are introduced whatever the configuration says.
+        let pool_members = view.federations.introduce_pool_members(view.peers, view.own_domain, view.partners, to);
+        Introductions { may_be_named: self.config.introductions, named, pool_members }
     }
 
     /// Updates the introductions to all other partners after one partner has changed.
@@ -93,7 +71,7 @@ impl Zones {
             self.interconnect.links().map(|(domain, _)| *domain).filter(is_concerned).collect();
         for domain in partners {
             let introductions = self.introductions(view, &domain);
-            if self.interconnect.link(&domain).is_some_and(|link| !link.has_introductions(&introductions)) {
+            if self.interconnect.link(&domain).is_some_and(|link| link.statement().introductions != introductions) {
                 self.link_changed(cx, env, view, domain);
             }
         }
@@ -102,5 +80,5 @@ impl Zones {
 
 /// Returns whether a partner allows this domain to introduce it to others.
 pub(super) fn may_be_named(link: &PartnerLink) -> bool {
-    link.partner_statement().is_some_and(|theirs| theirs.has(MAY_BE_NAMED))
+    link.partner_statement().is_some_and(|theirs| theirs.introductions.may_be_named)
 }

@@ -16,7 +16,7 @@ use crate::{
     messages::{Context, Effect},
     partners::Partners,
     quota_use::QuotaTable,
-    record::{self, FederationSharesRecord, FederatorRecord, Grant, InvitationRecord, PartnerLinkRecord, ZoneRecord},
+    record::{self, FederationSharesRecord, FederatorRecord, Grant, InvitationRecord, ZoneRecord},
     timers::Timer,
     view::DomainView,
 };
@@ -345,8 +345,8 @@ impl Zones {
             let ZoneRecord { zone } = decode(table, value)?;
             self.interconnect.restore_zone(zone);
         } else if let Some(partner) = key.strip_prefix(record::PARTNER_LINK) {
-            let link: PartnerLinkRecord = decode(table, value)?;
-            self.interconnect.restore_link(DomainKey(record::key32(table, partner)?), link.into_link());
+            let link = decode(table, value)?;
+            self.interconnect.restore_link(DomainKey(record::key32(table, partner)?), link);
         } else if let Some(order) = key.strip_prefix(record::QUOTA_USE) {
             let order =
                 order.try_into().map_err(|_| record::damaged(table, "the record's key is not an allocation id"))?;

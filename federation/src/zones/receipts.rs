@@ -11,15 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{NodeId, Span, Ticket, Time};
 use manager_messages::{Month, PartnerUsage, ToContract};
-use rear_proto::{
-    Record, Refusal, Response, Signed,
-    extensions::{Extended as _, Extension, hello},
-    limits::MAX_EXTENSION,
-    local::Caller,
-    membership::Credentials,
-    message::Hello,
-    wire::codec,
-};
+use rear_proto::{Record, Refusal, Response, Signed, local::Caller, membership::Credentials, message::Hello};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -31,8 +23,6 @@ use crate::{
     timers::Timer,
     view::DomainView,
 };
-
-pub(crate) const USAGE: Extension<Hello, Statements> = hello::USAGE.typed();
 
 /// The time between two rounds of signing, and therefore the most usage that stays unsigned if a partner disappears.
 const SIGNING_INTERVAL: Span = Span::secs(3600);
@@ -93,9 +83,11 @@ impl Offer {
     }
 
     fn read(from: NodeId, hello: &Hello) -> Option<Self> {
-        let statements = hello.get(USAGE)?;
+        if hello.usage.is_empty() {
+            return None;
+        }
         let credentials = hello.credentials.clone()?;
-        Some(Self { from, statements, credentials })
+        Some(Self { from, statements: hello.usage.clone(), credentials })
     }
 
     /// Combines one of this node's statements with the offered statement for the same month.
@@ -202,10 +194,10 @@ impl Receipts {
         let DeferredResponse { ticket, offer, mut response } = deferred;
         let months = offer.statements.iter().filter_map(month_of).collect();
         let own = self.sign_months(view, cx.now, offer.from, months, usage);
-        response.set(USAGE, &own);
         if let Some(credentials) = &response.credentials {
             self.keep_receipts(cx, &own, credentials, &offer);
         }
+        response.usage = own;
         cx.emit(Effect::Reply { ticket, answer: Response::Hello(response) });
     }
 
@@ -257,7 +249,7 @@ impl Receipts {
         self.answer_signers(cx);
     }
 
-    /// Signs the sums of some months with a partner's supernode, as many as fit into a message.
+    /// Signs the sums of some months with a partner's supernode.
     fn sign_months(
         &self,
         view: DomainView<'_>,
@@ -283,10 +275,6 @@ impl Receipts {
                 used: usage.sums.get(&(node, month)).cloned().unwrap_or_default(),
             };
             statements.push(Signed::new(statement, view.own_domain.signer()));
-        }
-
-        while !statements.is_empty() && codec::size(&statements) > MAX_EXTENSION {
-            statements.pop();
         }
         statements
     }

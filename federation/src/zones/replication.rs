@@ -6,12 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
-    Epoch, Extensions, Refusal, Request, Response,
-    extensions::{
-        Extended as _,
-        keeping::{FEDERATION_SHARES, WRITTEN_NAMES},
-    },
-    limits::MAX_EXTENSION,
+    Epoch, Refusal, Request, Response,
     operator::{ManagedState, ZoneId},
     wire::codec,
 };
@@ -19,7 +14,7 @@ use rear_proto::{
 use super::{Zones, links::run_number};
 use crate::{
     env::{Env, MAX_CONTENT, PendingRequest},
-    interconnect::{Interconnect, PartnerLink, local_name},
+    interconnect::{PartnerLink, local_name},
     membership::OwnDomain,
     messages::{Context, Effect},
     record,
@@ -123,22 +118,17 @@ impl Zones {
     /// Returns the part of an update that is always sent, which is everything except the partner links.
     fn state_without_links(&self, run: u32) -> ManagedState {
         let interconnect = &self.interconnect;
-        let mut state = ManagedState {
+        let written_names =
+            interconnect.links().filter_map(|(partner, link)| Some((*partner, link.written_name.clone()?)));
+        ManagedState {
             number: Epoch { starts: run, changes: self.replication.changes },
             federator: interconnect.federator().cloned(),
             zones: interconnect.zones().map(|(_, zone)| zone.clone()).collect(),
             partners: interconnect.links().map(|(partner, _)| *partner).collect(),
             dealings: Vec::new(),
-            extensions: Extensions::new(),
-        };
-        let names = written_names(interconnect);
-        if !names.is_empty() {
-            state.set(WRITTEN_NAMES, &names);
+            written_names: written_names.collect(),
+            federation_shares: self.federation_shares.clone(),
         }
-        if !self.federation_shares.is_empty() {
-            state.set(FEDERATION_SHARES, &self.federation_shares);
-        }
-        state
     }
 
     /// Handles another supernode's response to an update, or the failure to get a response.
@@ -189,8 +179,7 @@ impl Zones {
         view: DomainView<'_>,
         Replica { state, links }: Replica,
     ) {
-        let shares = state.get(FEDERATION_SHARES).unwrap_or_default();
-        let mut written_names = state.get(WRITTEN_NAMES).unwrap_or_default();
+        let mut written_names = state.written_names;
         let own_zones: Vec<ZoneId> = self.interconnect.zones().map(|(zone, _)| zone.clone()).collect();
 
         let mut adopted_zones = Vec::new();
@@ -215,7 +204,7 @@ impl Zones {
 
         // This supernode's partners that get all zones also get the adopted zones.
         self.share_new_zones(cx, env, view, &adopted_zones);
-        self.adopt_federation_shares(cx, env, view, shares);
+        self.adopt_federation_shares(cx, env, view, state.federation_shares);
 
         for (partner, replica) in links {
             let is_managed = self.interconnect.link(&partner).is_some()
@@ -231,18 +220,4 @@ impl Zones {
             self.link_changed(cx, env, view, partner);
         }
     }
-}
-
-/// Returns the partners' names as the operator has written them, as many as fit into an extension.
-fn written_names(interconnect: &Interconnect) -> BTreeMap<DomainKey, String> {
-    let mut names = BTreeMap::new();
-    for (partner, link) in interconnect.links() {
-        let Some(name) = &link.written_name else { continue };
-        names.insert(*partner, name.clone());
-        if codec::size(&names) > MAX_EXTENSION {
-            names.remove(partner);
-            break;
-        }
-    }
-    names
 }

@@ -23,7 +23,7 @@ use federation::{
 use kernel::{AllocationId, DomainKey, Manager as _, NodeId, Rng, Span, Ticket, Time};
 use manager_messages::{OpenZone, Partner, PartnerUsage, ToContract, ToDiscovery};
 use rear_proto::{
-    Extensions, Flavour, Refusal, Request, Response, Row, Table,
+    Flavour, Refusal, Request, Response, Row, Table,
     flavour::Party,
     local::{Caller, DomainSecret, Realm},
     membership::Role,
@@ -132,14 +132,19 @@ impl Net {
             descriptor: None,
             addresses: addresses(n),
             now: self.now,
-            extensions: Extensions::new(),
+            ..Hello::default()
         }
     }
 
     /// Sends a request to a node without using the sender's manager, and returns the response.
     pub fn send(&mut self, from: u8, to: u8, request: FederationRequest) -> Response {
+        self.send_as(id(from), to, request)
+    }
+
+    /// Sends a request from a node that needn't be one of the numbered ones.
+    pub fn send_as(&mut self, from: kernel::NodeId, to: u8, request: FederationRequest) -> Response {
         let ticket = self.ticket();
-        self.input(to, Input::PeerRequest { ticket, from: id(from), request });
+        self.input(to, Input::PeerRequest { ticket, from, request });
         self.replies.remove(&ticket).unwrap()
     }
 
@@ -150,20 +155,15 @@ impl Net {
             credentials: self.nodes[&n].manager.own_domain().credentials().unwrap(),
             descriptor: self.descriptor_of(n),
             addresses: addresses(n),
-            extensions: Extensions::new(),
+            message: String::new(),
+            pool: None,
         };
         self.send(n, inviter, FederationRequest::Accept(Box::new(recoded(&accept))))
     }
 
     /// Returns the description of its domain that a node sends to strangers.
     pub fn descriptor_of(&mut self, n: u8) -> Option<rear_proto::Signed<rear_proto::membership::Descriptor>> {
-        let hello = Hello {
-            credentials: None,
-            descriptor: None,
-            addresses: Vec::new(),
-            now: self.now,
-            extensions: Extensions::new(),
-        };
+        let hello = Hello { now: self.now, ..Hello::default() };
         let Response::Hello(hello) = self.send(250, n, FederationRequest::Hello(Box::new(hello))) else {
             panic!("refused")
         };

@@ -5,13 +5,13 @@ use std::{collections::BTreeMap, sync::Arc};
 use kernel::{AllocationId, ContractId, DomainKey, Key, NodeId, RequestId, Span};
 use rear_proto::{
     flavour::Epoch, membership::Credentials, message::EndReason, price::Rate, refusal::Refusal, story::Trace,
+    user::Roster,
 };
 
 use crate::{
     buying::OrderPlan,
     offers::OrderRoute,
     partners::{Partner, Share},
-    users::Roster,
 };
 
 /// All messages to the Contract Manager from other managers.

@@ -8,7 +8,6 @@
 //! - `offers.rs`: searches, and how orders are routed
 //! - `buying.rs`: orders and bought contracts
 //! - `ability.rs`, `hosts.rs`: what a provider can do; the internet hosts that it allows
-//! - `deployment.rs`: what a replica runs
 //! - `data.rs`: data that outlasts a workload
 //! - `lending.rs`: guests on a lent machine
 //! - `usage.rs`: the monthly sums that partners sign
@@ -22,7 +21,6 @@ mod buying;
 mod cluster;
 mod contract;
 mod data;
-mod deployment;
 mod discovery;
 mod engine;
 mod federation;
@@ -36,15 +34,13 @@ mod partners;
 mod rear;
 mod replicas;
 mod usage;
-mod users;
 mod vfabric;
 
 pub use ability::Ability;
 pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Preferences, Reservation, SearchOptions, Site};
 pub use cluster::{CLUSTER_PROPERTY, ClusterId, Together};
 pub use contract::ToContract;
-pub use data::{DataPlace, DataTerms, DiskUse, Keep, LeftData, RemoteData};
-pub use deployment::{Deployment, Program, Purpose};
+pub use data::{DataPlace, DiskUse, LeftData, RemoteData};
 pub use discovery::ToDiscovery;
 pub use engine::EngineState;
 pub use federation::ToFederation;
@@ -54,8 +50,15 @@ pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};
 pub use orchestrator::ToOrchestrator;
 pub use partners::{Customer, LoanPhase, OpenZone, Partner, QuotaOrder, Share, ZoneTerms};
 pub use rear::ToRear;
-pub use rear_proto::contract::{DataLabel, Holder};
+pub use rear_proto::{
+    contract::{DataLabel, Holder},
+    usage::{Hours, Month, MonthlyUse},
+    user::Roster,
+};
+pub use rear_proto::{
+    data::{DataTerms, Keep},
+    workload::{Deployment, Program, Purpose},
+};
 pub use replicas::{RemoteReplica, ServedPort, ServedPorts};
-pub use usage::{Hours, Month, MonthlyUse, PartnerUsage};
-pub use users::Roster;
+pub use usage::PartnerUsage;
 pub use vfabric::ToVfabric;

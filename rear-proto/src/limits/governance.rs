@@ -3,8 +3,8 @@
 use kernel::Span;
 
 use super::{
-    MAX_GOVERNANCE_IDS, MAX_GOVERNANCE_MESSAGES, MAX_MEMBERS, MAX_PARENTS, MAX_TERM, MAX_TEXT, at_most, extensions,
-    label, longest, malformed, text,
+    MAX_GOVERNANCE_IDS, MAX_GOVERNANCE_MESSAGES, MAX_MEMBERS, MAX_PARENTS, MAX_TERM, MAX_TEXT, at_most, label, longest,
+    malformed, text,
 };
 use crate::{
     governance::{Change, Decision, FederationRules, Proposal, Vote},
@@ -93,7 +93,6 @@ impl Decision {
 impl GovernanceSync {
     pub(super) fn validate(&self) -> Result<(), Refusal> {
         at_most("ids of governance messages", self.have.len(), MAX_GOVERNANCE_IDS)?;
-        at_most("governance messages", self.minutes.len(), MAX_GOVERNANCE_MESSAGES)?;
-        extensions(&self.extensions)
+        at_most("governance messages", self.minutes.len(), MAX_GOVERNANCE_MESSAGES)
     }
 }

@@ -1,13 +1,20 @@
 //! Validation of messages between operators about themselves and their zones.
 
-use super::{MAX_WORDS, MAX_ZONES, at_most, extensions, malformed, name, partner_name, text, word};
+use super::{
+    MAX_FEDERATION_SHARES, MAX_TEXT, MAX_WORDS, MAX_ZONES, at_most, malformed, name, partner_name, party, text, word,
+};
 use crate::{
-    operator::{Description, Federator, ManagedState, Statement, ZoneInfo, ZoneResponse},
+    operator::{
+        Description, Federator, HttpPartnerState, Introductions, ManagedState, Statement, ZoneInfo, ZoneResponse,
+    },
     refusal::Refusal,
+    wire::codec,
 };
 
 /// The most partners that one supernode manages; more than a domain may have.
 const MAX_DEALT_WITH: usize = 4096;
+/// The most bytes of the history of an HTTP partner's certificates, whose chain takes up to 12 KiB.
+const MAX_CERTIFICATES: usize = 16 << 10;
 /// The most bytes of the reason for refusing a zone.
 const MAX_REASON: usize = 512;
 
@@ -17,8 +24,7 @@ impl Federator {
     /// # Errors
     /// `TooLarge` or `Malformed`, with a sentence that names the problem.
     pub fn validate(&self) -> Result<(), Refusal> {
-        described(Some(&self.operator), self.mcc.as_deref(), &self.mnc, self.locator.as_deref())?;
-        extensions(&self.extensions)
+        described(Some(&self.operator), self.mcc.as_deref(), &self.mnc, self.locator.as_deref())
     }
 }
 
@@ -56,7 +62,7 @@ impl ZoneInfo {
         for (what, said) in [("city", &self.city), ("state", &self.state), ("locality", &self.locality)] {
             said.as_deref().map_or(Ok(()), |said| word(what, said))?;
         }
-        extensions(&self.extensions)
+        Ok(())
     }
 }
 
@@ -71,8 +77,24 @@ impl ManagedState {
             partner_name(&dealing.name)?;
             dealing.ours.validate()?;
             dealing.theirs.as_ref().map_or(Ok(()), Statement::validate)?;
+            dealing.web.as_ref().map_or(Ok(()), HttpPartnerState::validate)?;
+            dealing.partial_description.as_deref().map_or(Ok(()), Description::validate)?;
         }
-        extensions(&self.extensions)
+        at_most("written names", self.written_names.len(), MAX_DEALT_WITH)?;
+        self.written_names.values().try_for_each(|written| name("partner name", written))?;
+        at_most("shares with federations", self.federation_shares.len(), MAX_FEDERATION_SHARES)
+    }
+}
+
+impl HttpPartnerState {
+    /// Checks the sizes of an HTTP partner's address, id and certificates.
+    ///
+    /// # Errors
+    /// `TooLarge`, with a sentence that names the problem.
+    pub fn validate(&self) -> Result<(), Refusal> {
+        text("partner's address", &self.address, MAX_TEXT)?;
+        text("partner's id", &self.id, MAX_TEXT)?;
+        at_most("bytes in the certificates", codec::size(&self.certificates), MAX_CERTIFICATES)
     }
 }
 
@@ -92,6 +114,21 @@ impl Statement {
             ZoneResponse::Granted { .. } => Ok(()),
             ZoneResponse::Refused { why, .. } => text("reason", why, MAX_REASON),
         })?;
-        extensions(&self.extensions)
+        at_most("zones for federations", self.federation_zones.len(), MAX_ZONES)?;
+        at_most("zones registered for federations", self.registered_for_federations.len(), MAX_ZONES)?;
+        self.follows.iter().try_for_each(|zones| at_most("followed zones", zones.len(), MAX_ZONES))?;
+        self.introductions.validate()
+    }
+}
+
+impl Introductions {
+    fn validate(&self) -> Result<(), Refusal> {
+        at_most("introduced domains", self.named.len(), MAX_DEALT_WITH)?;
+        for (domain, supernode) in &self.named {
+            domain.validate()?;
+            party(supernode)?;
+        }
+        at_most("introduced supernodes", self.pool_members.len(), MAX_DEALT_WITH)?;
+        self.pool_members.iter().try_for_each(|(_, supernode)| party(supernode))
     }
 }

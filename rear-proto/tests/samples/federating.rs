@@ -7,8 +7,8 @@ use rear_proto::{
     },
     message::GovernanceSync,
     operator::{
-        Federator, ManagedState, Nodes, PartnerLinkState, Quota, Statement, Zone, ZoneGrant, ZoneId, ZoneInfo,
-        ZoneRequestNumber, ZoneResponse,
+        CertificateFacts, Certificates, Description, Federator, HttpPartnerState, Introductions, ManagedState, Nodes,
+        Origin, PartnerLinkState, Quota, Statement, Zone, ZoneGrant, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse,
     },
 };
 
@@ -28,7 +28,6 @@ pub fn statement() -> Statement {
         locality: None,
         country: Some("IT".parse().unwrap()),
         nodes: 3,
-        extensions: extensions(),
     };
     let quota = Quota { guaranteed: resources("1", "1Gi", 1), limit: resources("8", "16Gi", 100) };
     let grant = ZoneGrant { zone: zone("turin-edge"), quota, supernode: supernode().id(), epoch: 7 };
@@ -46,7 +45,6 @@ pub fn statement() -> Statement {
             mcc: Some("222".to_owned()),
             mnc: vec!["01".to_owned(), "088".to_owned()],
             locator: Some("https://locator.example".to_owned()),
-            extensions: extensions(),
         }),
         registers: Some(ZoneRequestNumber([1; 16])),
         wants: [(zone("rome-core"), ZoneRequestNumber([2; 16]))].into(),
@@ -54,7 +52,15 @@ pub fn statement() -> Statement {
         shares: [(zone("turin-edge"), info)].into(),
         grants: [(zone("turin-edge"), granted), (zone("milan-core"), refused)].into(),
         is_gone: false,
-        extensions: extensions(),
+        shares_all: Some(Quota::whole()),
+        federation_zones: [(zone("turin-edge"), Origin::OwnQuota)].into(),
+        registered_for_federations: [zone("rome-core")].into(),
+        follows: Some([zone("rome-core")].into()),
+        introductions: Introductions {
+            may_be_named: true,
+            named: vec![(flavour().domain, party(seller().id()))],
+            pool_members: vec![(domain_key(), party(supernode().id()))],
+        },
     }
 }
 
@@ -76,8 +82,34 @@ pub fn keeping() -> ManagedState {
             ours: statement(),
             theirs: Some(statement()),
             quotas: [(zone("turin-edge"), quota)].into(),
+            web: Some(http_partner()),
+            partial_description: Some(Box::new(Description {
+                operator: Some("Alpha".to_owned()),
+                ..Description::default()
+            })),
+            has_ended_loan: true,
         }],
-        extensions: extensions(),
+        written_names: [(domain_key(), "Alpha".to_owned())].into(),
+        federation_shares: [((zone("turin-edge"), FederationId([5; 32])), resources("8", "16Gi", 100))].into(),
+    }
+}
+
+fn http_partner() -> HttpPartnerState {
+    let facts = CertificateFacts { content: [1; 32], names: [2; 32], key: [3; 32], starts: Time(1), expires: NOW };
+    let certificates = Certificates {
+        current: Some(facts),
+        vouched: Some((facts, vec![vec![4, 5]])),
+        shared_names: Some([2; 32]),
+        previous: vec![([6; 32], NOW)],
+        retired: vec![[7; 32]],
+        given: Some([6; 32]),
+        changes: 3,
+    };
+    HttpPartnerState {
+        address: "https://192.0.2.1".to_owned(),
+        fingerprint: [8; 32],
+        id: "alpha".to_owned(),
+        certificates,
     }
 }
 
@@ -163,6 +195,6 @@ pub fn minutes() -> GovernanceSync {
         summary: Digest([7; 32]),
         have: vec![Digest([8; 32])],
         minutes: proposed.into_iter().chain(others).collect(),
-        extensions: extensions(),
+        is_deleted: true,
     }
 }

@@ -154,13 +154,7 @@ pub(crate) async fn join(node: &Node) -> anyhow::Result<Handle> {
     };
     let joined = ask(genesis::join_request(&token, signer.id(), now())?).await?;
     let Response::Joined(Joined { credentials, descriptor, .. }) = joined else { bail!("not admitted: {joined:?}") };
-    let hello = Hello {
-        credentials: Some(credentials),
-        descriptor,
-        addresses: Vec::new(),
-        now: now(),
-        extensions: Default::default(),
-    };
+    let hello = Hello { credentials: Some(credentials), descriptor, now: now(), ..Hello::default() };
     let answer = ask(Request::Hello(hello.clone())).await?;
     anyhow::ensure!(matches!(answer, Response::Hello(_)), "unexpected answer to HELLO: {answer:?}");
     let _ = sender.send(hello);

@@ -31,15 +31,7 @@ impl World {
         }
         let (Ok(id), Ok(country)) = (own.to_string().parse(), "IT".parse()) else { return };
         let operator = self.plan.domain_of(node).to_owned();
-        let description = Federator {
-            id,
-            operator,
-            country,
-            mcc: None,
-            mnc: Vec::new(),
-            locator: None,
-            extensions: Default::default(),
-        };
+        let description = Federator { id, operator, country, mcc: None, mnc: Vec::new(), locator: None };
         let web = HttpPartner::new("https://192.0.2.1:7443".to_owned(), key, "platform".to_owned(), String::new());
         let plan = OperatorCommand::PlanHttp { name: "platform".to_owned(), domain, web };
         for command in [OperatorCommand::Describe(description), OperatorCommand::Add(Box::new(plan))] {

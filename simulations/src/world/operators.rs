@@ -12,7 +12,6 @@ use federation::{
 };
 use kernel::{Digest, DomainKey, NodeId, Quantity, Resources, Rng, Span};
 use rear_proto::{
-    Extensions,
     flavour::Domain,
     governance::{Change, FederationRules, Policy},
     operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
@@ -206,16 +205,8 @@ fn quota(rng: &mut Rng) -> Quota {
 }
 
 pub(super) fn zone_of(id: ZoneId, nodes: BTreeSet<NodeId>) -> Zone {
-    let info = ZoneInfo {
-        id,
-        geo: None,
-        city: None,
-        state: None,
-        locality: None,
-        country: None,
-        nodes: nodes.len() as u32,
-        extensions: Extensions::new(),
-    };
+    let info =
+        ZoneInfo { id, geo: None, city: None, state: None, locality: None, country: None, nodes: nodes.len() as u32 };
     Zone { info, nodes: Nodes::Listed(nodes) }
 }
 

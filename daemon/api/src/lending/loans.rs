@@ -15,7 +15,7 @@ use federation::{
 use futures::future::{join_all, try_join_all};
 use kernel::{AllocationId, DomainKey, NodeId, Resource, Time};
 use rear_proto::{
-    Code, Extensions, Refusal, limits,
+    Code, Refusal, limits,
     operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
 };
 use schemars::JsonSchema;
@@ -47,8 +47,7 @@ pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Len
     let region = None;
     let locality = None;
     let country = None;
-    let extensions = Extensions::new();
-    let info = ZoneInfo { id: id.clone(), geo, city, state: region, locality, country, nodes: 1, extensions };
+    let info = ZoneInfo { id: id.clone(), geo, city, state: region, locality, country, nodes: 1 };
     let whole = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
     let replaced = whole.into_iter().flat_map(|limit| Resource::ALL.map(|resource| (resource, limit.of(resource))));
     let limit = replaced.chain(body.change.unwrap_or_default().given()).collect();

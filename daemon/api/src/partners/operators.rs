@@ -150,8 +150,11 @@ fn supernode(address: &str) -> Result<Party, Problem> {
 /// Requests a partnership with a domain.
 pub(crate) async fn request(state: State, Json(body): Json<RequestBody>) -> Answer<Done> {
     let RequestBody { name, federation_id, address, message } = body;
-    if message.len() > limits::MAX_TEXT / 8 {
-        return Err(Problem::malformed(format!("the message exceeds the limit of {} bytes", limits::MAX_TEXT / 8)));
+    if message.len() > limits::MAX_REQUEST_MESSAGE {
+        return Err(Problem::malformed(format!(
+            "the message exceeds the limit of {} bytes",
+            limits::MAX_REQUEST_MESSAGE
+        )));
     }
     done(&state, OperatorCommand::Request { name, domain: parsed(&federation_id)?, at: supernode(&address)?, message })
         .await

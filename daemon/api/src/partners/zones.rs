@@ -18,7 +18,7 @@ use federation::{
 };
 use kernel::{DomainKey, FederationId, NodeId, Quantity, Resources, Time};
 use rear_proto::{
-    Extensions, membership,
+    membership,
     operator::{self, Country, Geo, Nodes, Quota, ZoneId, ZoneInfo},
 };
 
@@ -68,7 +68,6 @@ pub(crate) async fn describe(state: State, Json(body): Json<FederatorBody>) -> A
         mcc: mcc.or_else(|| known.as_ref()?.mcc.clone()),
         mnc: mnc.or_else(|| Some(known.as_ref()?.mnc.clone())).unwrap_or_default(),
         locator: locator.or_else(|| known.as_ref()?.locator.clone()),
-        extensions: Extensions::new(),
     };
     let shown = with_gateway(&state, &federator);
     operate(&state, OperatorCommand::Describe(federator)).await?;
@@ -114,7 +113,6 @@ pub(crate) async fn create(state: State, Json(body): Json<ZoneBody>) -> Answer<D
         locality: body.locality,
         country: country(body.country)?,
         nodes: 0,
-        extensions: Extensions::new(),
     };
     done(&state, make(&state, info, nodes).await?).await
 }

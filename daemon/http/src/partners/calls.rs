@@ -5,7 +5,7 @@
 
 use kernel::{Digest, Quantity, Resources};
 use rear_proto::{
-    Code, Extensions, Refusal,
+    Code, Refusal,
     operator::{Description, Federator, ParseNameError, Quota, ZoneInfo, ZoneRequestNumber},
 };
 use serde::{Deserialize, Serialize};
@@ -170,7 +170,6 @@ impl ZoneDescription {
             locality: non_empty(&self.locality),
             country: None,
             nodes: self.edge_count,
-            extensions: Extensions::new(),
         };
         info.validate().map(|()| info)
     }

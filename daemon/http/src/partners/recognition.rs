@@ -7,7 +7,7 @@ use std::{
 
 use agent::{Command, Managers};
 use daemon_host::host::AgentHandle;
-use federation::interconnect::{Certificates, GatewayReport, PresentedCertificate, RenewalProof};
+use federation::interconnect::{GatewayReport, HttpPartner, PresentedCertificate, RenewalProof};
 use kernel::{DomainKey, Time};
 use tokio::sync::Semaphore;
 use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject as _};
@@ -37,8 +37,7 @@ pub(super) struct Unrecognised {
 /// A partner whose certificate has the same names as a new one.
 struct Namesake {
     partner: DomainKey,
-    fingerprint: [u8; 32],
-    certificates: Certificates,
+    web: HttpPartner,
 }
 
 impl Recognition {
@@ -58,7 +57,7 @@ impl Recognition {
         let find = move |managers: &Managers, now: Time| {
             let interconnect = managers.federation.interconnect();
             let partner = interconnect.with_certificate(&fingerprint, now)?;
-            Some((partner, interconnect.link(&partner)?.web()?.certificates.current().is_some()))
+            Some((partner, interconnect.link(&partner)?.web()?.certificates.current.is_some()))
         };
         match (self.agent.read(find).await.ok().flatten(), renewal::presented(chain)) {
             (Some((partner, _)), _) if expected.is_some_and(|expected| expected != partner) => {
@@ -121,22 +120,18 @@ fn namesakes(
     let interconnect = managers.federation.interconnect();
     let all = || interconnect.links().filter_map(|(partner, link)| Some((*partner, link.web()?)));
     if let Some((_, web)) = all().find(|(partner, _)| Some(*partner) == expected)
-        && web.certificates.current().ok_or(NoRenewal::NeverSeen)?.names != names
+        && web.certificates.current.ok_or(NoRenewal::NeverSeen)?.names != names
     {
         return Err(NoRenewal::OtherNames);
     }
     let namesakes: Vec<Namesake> = all()
-        .filter(|(_, web)| web.certificates.current().is_some_and(|current| current.names == names))
-        .map(|(partner, web)| Namesake {
-            partner,
-            fingerprint: web.fingerprint,
-            certificates: web.certificates.clone(),
-        })
+        .filter(|(_, web)| web.certificates.current.is_some_and(|current| current.names == names))
+        .map(|(partner, web)| Namesake { partner, web: web.clone() })
         .collect();
     if namesakes.is_empty() {
         return Err(NoRenewal::OtherNames);
     }
-    Ok((namesakes, all().filter_map(|(_, web)| web.certificates.vouched_chain().first().cloned()).collect()))
+    Ok((namesakes, all().filter_map(|(_, web)| web.vouched_chain().first().cloned()).collect()))
 }
 
 /// Returns the only partner whose certificate the next one renews.
@@ -149,7 +144,7 @@ fn choose(
     expected: Option<DomainKey>,
 ) -> Result<(Namesake, RenewalProof), NoRenewal> {
     let has_key =
-        |namesake: &Namesake| namesake.certificates.current().is_some_and(|current| current.key == next.facts.key);
+        |namesake: &Namesake| namesake.web.certificates.current.is_some_and(|current| current.key == next.facts.key);
     // A key tells partners apart that have the same names and authority.
     if namesakes.iter().any(has_key) {
         namesakes.retain(has_key);
@@ -157,7 +152,7 @@ fn choose(
     let mut proven = Vec::new();
     let mut why = NoRenewal::Ambiguous;
     for namesake in namesakes {
-        match renewal::prove(namesake.certificates.vouched_chain(), next, roots, partners, now) {
+        match renewal::prove(namesake.web.vouched_chain(), next, roots, partners, now) {
             Ok(proof) => proven.push((namesake, proof)),
             Err(reason) if expected.is_none_or(|expected| expected == namesake.partner) => why = reason,
             Err(_) => {}
@@ -166,9 +161,9 @@ fn choose(
     match (proven.pop(), proven.is_empty()) {
         (None, _) => Err(why),
         (Some((only, proof)), true) if expected.is_none_or(|expected| expected == only.partner) => {
-            if only.certificates.may_follow(&next.facts, proof) {
+            if only.web.may_follow(&next.facts, proof) {
                 Ok((only, proof))
-            } else if only.certificates.is_ambiguous(&next.facts) {
+            } else if only.web.is_ambiguous(&next.facts) {
                 Err(NoRenewal::Ambiguous)
             } else {
                 Err(NoRenewal::Superseded)

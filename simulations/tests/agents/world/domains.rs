@@ -236,7 +236,6 @@ pub(crate) fn zone(name: &str, nodes: impl Iterator<Item = NodeId>) -> Zone {
         locality: None,
         country: None,
         nodes: 1,
-        extensions: Default::default(),
     };
     Zone { info, nodes: Nodes::Listed(nodes.collect()) }
 }
