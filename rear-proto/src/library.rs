@@ -5,7 +5,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use kernel::{Digest, DomainKey, FederationId, FlavourId, NodeId, Time};
+use kernel::{Digest, DomainKey, FederationId, FlavourId, Key, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -280,6 +280,10 @@ pub enum LibraryRequest {
         /// The number of bytes that the provider lacks.
         missing: u64,
     },
+    /// REGISTRY_ACCESS: a provider is about to pull an image for its workload, and asks for the current logins.
+    RegistryAccess,
+    /// IMAGE_TAG: a provider asks for the tag of an image that its workload names by the digest of this manifest.
+    ImageTag(Digest),
 }
 
 /// Returns the beginning of the text whose SHA-256 proves that a node has a blob; the bytes of the blob follow.
@@ -318,6 +322,29 @@ pub enum LibraryAnswer {
     Found(Digest),
     /// To `Terms`.
     Terms(FolderTerms),
+    /// To `RegistryAccess`.
+    Grant(RegistryGrant),
+    /// To `ImageTag`: the name of the revision.
+    Tag(String),
+}
+
+/// What a customer gives a provider for one pull from a registry.
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct RegistryGrant {
+    /// Identifies the replicas that were submitted together, for which one pull is enough.
+    pub submission: Option<Key>,
+    /// Files in the format of Docker's `config.json`, with at most [`MAX_LOGINS`](crate::limits::MAX_LOGINS) bytes in all.
+    pub logins: Vec<String>,
+}
+
+crate::growing!(RegistryGrant);
+
+/// Leaves out the logins, which are secret.
+impl fmt::Debug for RegistryGrant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RegistryGrant").finish_non_exhaustive()
+    }
 }
 
 /// What a provider stores with a folder, so that its owner can delete it.

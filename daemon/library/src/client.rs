@@ -7,9 +7,8 @@ use rear_proto::{
     Code, Refusal,
     library::{LibraryAnswer, LibraryRequest},
 };
-use serde::de::DeserializeOwned;
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite},
+    io::{AsyncRead, AsyncWrite},
     time::timeout,
 };
 use transport::Tunnel;
@@ -39,21 +38,6 @@ pub(super) async fn ask(
     request: &LibraryRequest,
 ) -> Result<LibraryAnswer, Refusal> {
     ask_within(ANSWER_TIMEOUT, stream, request).await
-}
-
-/// Sends a request for a blob that stands for a question, and returns the JSON of at most `most` bytes that answers it.
-pub(super) async fn ask_for_json<T: DeserializeOwned>(
-    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    request: &LibraryRequest,
-    most: u64,
-) -> Result<T, Refusal> {
-    let length = match ask(stream, request).await? {
-        LibraryAnswer::Blob(length) if length <= most => length,
-        _ => return Err(Code::Malformed.into()),
-    };
-    let mut json = Vec::new();
-    stream.take(length).read_to_end(&mut json).await.map_err(|error| broken(&error))?;
-    serde_json::from_slice(&json).map_err(|_| Code::Malformed.into())
 }
 
 /// Sends a request whose answer may take longer.

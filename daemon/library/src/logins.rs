@@ -4,30 +4,23 @@
 
 use std::time::Duration;
 
-use kernel::{Digest, Key};
-use rear_proto::{Code, Refusal, library::LibraryRequest, local::Placement, pod::Bundle};
-use serde::{Deserialize, Serialize};
+use rear_proto::{
+    Code, Refusal,
+    library::{LibraryAnswer, LibraryRequest, RegistryGrant},
+    limits::MAX_LOGINS,
+    local::Placement,
+    pod::Bundle,
+};
 use tokio::time::timeout;
 
-use super::{Library, client::ask_for_json, copy::Source};
+use super::{Library, client::ask, copy::Source};
 
-/// The item whose blob a provider requests to get a [`Grant`].
-pub(super) const ITEM: &str = "tombolo.registry-access";
-/// The most bytes of a grant. Each container has at most one login, and the longest tokens have a few kilobytes.
-const MAX_BYTES: u64 = 256 << 10;
 /// How long a pull waits for a customer, which may be offline.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The customer's part of a [`driver::library::RegistryAccess`].
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct Grant {
-    pub(super) submission: Option<Key>,
-    pub(super) logins: Vec<String>,
-}
-
 impl Library {
     /// Returns the grant for a replica of this node.
-    pub(super) async fn grant(&self, on: Placement, workload: String) -> Result<Grant, Refusal> {
+    pub(super) async fn grant(&self, on: Placement, workload: String) -> Result<RegistryGrant, Refusal> {
         let access = self.0.agent.read(move |managers, _| {
             managers.orchestrator.registry_access(managers.vfabric.consumer().request_at(on, &workload)?, on)
         });
@@ -36,20 +29,20 @@ impl Library {
         let bundle = bundle.and_then(|digest| Bundle::decode(&(self.0.bundles)(&digest)?).ok());
         let values = bundle.into_iter().flat_map(|bundle| bundle.values);
         let logins = values.filter_map(|value| String::from_utf8(value.into_vec()).ok()).collect();
-        Ok(Grant { submission: Some(submission), logins })
+        Ok(RegistryGrant { submission: Some(submission), logins })
     }
 }
 
 /// Asks a customer for its grant.
-pub(super) async fn request(customer: &dyn Source) -> Result<Grant, Refusal> {
-    let exchange = async {
-        let mut stream = customer.open().await?;
-        let request = LibraryRequest::Blob { item: ITEM.parse()?, digest: Digest([0; 32]), from: 0, length: MAX_BYTES };
-        ask_for_json(&mut stream, &request, MAX_BYTES).await
-    };
+pub(super) async fn request(customer: &dyn Source) -> Result<RegistryGrant, Refusal> {
+    let exchange = async { ask(&mut customer.open().await?, &LibraryRequest::RegistryAccess).await };
     match timeout(GRANT_TIMEOUT, exchange).await.map_err(|_| Code::Timeout)? {
+        Ok(LibraryAnswer::Grant(grant)) if grant.logins.iter().map(String::len).sum::<usize>() <= MAX_LOGINS => {
+            Ok(grant)
+        }
+        Ok(_) => Err(Code::Malformed.into()),
         // The customer has no library.
-        Err(refusal) if refusal.code() == Code::NotFound => Ok(Grant::default()),
-        result => result,
+        Err(refusal) if refusal.code() == Code::NotFound => Ok(RegistryGrant::default()),
+        Err(refusal) => Err(refusal),
     }
 }

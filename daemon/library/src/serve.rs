@@ -28,7 +28,7 @@ use super::{
     BLOCK, Library,
     client::{ask_within, proof_timeout},
     copy::{Source, parse},
-    domain, logins, receive, send, tags,
+    domain, receive, send, tags,
     transfers::TransferId,
 };
 
@@ -82,12 +82,9 @@ impl Library {
                 );
                 return send_json(stream, serde_json::to_vec(&report)?).await;
             }
-            Decision::Tag(tag) => return send_json(stream, serde_json::to_vec(&tag)?).await,
             Decision::Grant { on, workload } => {
-                return match self.grant(on, workload).await {
-                    Ok(grant) => send_json(stream, serde_json::to_vec(&grant)?).await,
-                    Err(refusal) => send(stream, &LibraryAnswer::from(refusal)).await,
-                };
+                let grant = self.grant(on, workload).await;
+                return send(stream, &grant.map_or_else(LibraryAnswer::from, LibraryAnswer::Grant)).await;
             }
             Decision::Terms { folder, offer, replica, missing } => {
                 self.0.transfers.begin((offer, folder.manifest), replica, missing, self.0.clock.read());
@@ -151,7 +148,9 @@ impl Library {
             | LibraryRequest::Find(_)
             | LibraryRequest::Federations(_)
             | LibraryRequest::Status
-            | LibraryRequest::Terms { .. } => return Ok(()),
+            | LibraryRequest::Terms { .. }
+            | LibraryRequest::RegistryAccess
+            | LibraryRequest::ImageTag(_) => return Ok(()),
         };
         send(stream, &LibraryAnswer::Blob(length)).await?;
         let mut file = tokio::fs::File::from_std(file);
@@ -278,8 +277,6 @@ enum Decision {
         on: Placement,
         workload: String,
     },
-    /// The reader runs an image with this tag.
-    Tag(String),
     /// The reader is about to fetch this many bytes of a folder or an input that a replica mounts.
     Terms {
         folder: Folder,
@@ -312,27 +309,29 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
         | LibraryRequest::Find(_)
         | LibraryRequest::Federations(_)
         | LibraryRequest::Status
-        | LibraryRequest::Terms { .. } => None,
+        | LibraryRequest::Terms { .. }
+        | LibraryRequest::RegistryAccess
+        | LibraryRequest::ImageTag(_) => None,
     };
     let node = match (reader, blob) {
         (Reader::Node(node), _) => node,
-        (Reader::Provider { contract, workload }, _) if let LibraryRequest::Terms { manifest, missing } = *request => {
-            return decide_terms(managers, *contract, workload, manifest, missing).unwrap_or_else(refused);
-        }
-        (Reader::Provider { .. }, None) => return refused(),
-        (Reader::Provider { contract, workload }, Some((item, _))) if item.as_ref() == logins::ITEM => {
-            return Decision::Grant { on: Placement::Remote(*contract), workload: workload.clone() };
+        (Reader::Provider { contract, workload }, None) => {
+            let decision = match *request {
+                LibraryRequest::Terms { manifest, missing } => {
+                    decide_terms(managers, *contract, workload, manifest, missing)
+                }
+                LibraryRequest::RegistryAccess => {
+                    Some(Decision::Grant { on: Placement::Remote(*contract), workload: workload.clone() })
+                }
+                LibraryRequest::ImageTag(manifest) => decide_tag(managers, *contract, workload, manifest),
+                _ => None,
+            };
+            return decision.unwrap_or_else(refused);
         }
         (Reader::Provider { contract, workload }, Some((item, digest))) => {
             let deployment = managers.vfabric.consumer().deployment_at(Placement::Remote(*contract), workload);
-            let mut references = deployment.into_iter().flat_map(Deployment::library_references);
+            let references = deployment.into_iter().flat_map(Deployment::library_references);
             let offer = managers.contract.contract(contract).map(|contract| contract.flavour);
-            if item.as_ref() == tags::ITEM {
-                let tag = references
-                    .find(|reference| reference.manifest() == Some(digest))
-                    .and_then(|reference| tags::own(managers, &reference));
-                return tag.map_or_else(refused, |tag| Decision::Tag(tag.to_string()));
-            }
             let manifests = references
                 .filter(|reference| reference.item == *item)
                 .filter_map(|reference| reference.manifest())
@@ -364,6 +363,14 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
         }
         (_, LibraryReader::Member, None) | (_, LibraryReader::Partner(_), None) => refused(),
     }
+}
+
+/// Returns `None` unless the provider's workload uses this manifest, and it has a tag.
+fn decide_tag(managers: &Managers, contract: ContractId, workload: &str, manifest: Digest) -> Option<Decision> {
+    let deployment = managers.vfabric.consumer().deployment_at(Placement::Remote(contract), workload)?;
+    let references = deployment.library_references();
+    let reference = references.iter().find(|reference| reference.manifest() == Some(manifest))?;
+    Some(Decision::Answer(LibraryAnswer::Tag(tags::own(managers, reference)?.to_string())))
 }
 
 /// Returns `None` unless the provider's workload mounts this manifest.

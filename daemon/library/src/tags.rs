@@ -5,16 +5,12 @@ use std::{collections::BTreeMap, time::Duration};
 use agent::Managers;
 use kernel::Digest;
 use parking_lot::Mutex;
-use rear_proto::library::{LibraryRequest, Reference, RevisionName};
+use rear_proto::library::{LibraryAnswer, LibraryRequest, Reference, RevisionName};
 use tokio::time::timeout;
 use vfabric::messages::Instance;
 
-use super::{Library, client::ask_for_json, copy::Source};
+use super::{Library, client::ask, copy::Source};
 
-/// The item whose blob a provider requests to get a tag.
-pub(super) const ITEM: &str = "tombolo.image-tag";
-/// More than the longest tag, as JSON.
-const MAX_BYTES: u64 = 256;
 /// How long a tag may delay the start of a workload.
 const TAG_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -57,7 +53,8 @@ pub(super) fn own(managers: &Managers, reference: &Reference) -> Option<Revision
 
 async fn request(customer: &dyn Source, digest: Digest) -> Option<RevisionName> {
     let mut stream = customer.open().await.ok()?;
-    let request = LibraryRequest::Blob { item: ITEM.parse().ok()?, digest, from: 0, length: MAX_BYTES };
-    let tag: String = ask_for_json(&mut stream, &request, MAX_BYTES).await.ok()?;
-    tag.parse().ok()
+    match ask(&mut stream, &LibraryRequest::ImageTag(digest)).await {
+        Ok(LibraryAnswer::Tag(tag)) => tag.parse().ok(),
+        _ => None,
+    }
 }

@@ -30,7 +30,7 @@ use rear_proto::{
     local::Placement,
 };
 use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
-use vfabric::{Deployment, messages::Instance};
+use vfabric::messages::Instance;
 
 pub(super) use self::mounting::check_mountable;
 use super::{
@@ -199,8 +199,9 @@ impl driver::library::Library for WorkloadLibrary {
             Err(refusal) => Err(refusal),
         };
         access.is_incomplete = grant.is_err();
-        let logins::Grant { submission, logins } = grant.unwrap_or_default();
-        (access.submission, access.logins) = (submission, logins.into_iter().map(String::into_bytes).collect());
+        let grant = grant.unwrap_or_default();
+        access.submission = grant.submission;
+        access.logins = grant.logins.into_iter().map(String::into_bytes).collect();
         access
     }
 
@@ -231,8 +232,9 @@ impl Parts {
                 .provider()
                 .contract_of(&instance)
                 .zip(managers.vfabric.provider().customer_of(&instance))?;
-            let image = managers.vfabric.provider().deployment_of(&instance).map(Deployment::original);
-            let program = Digest::of(&serde_json::to_vec(&image).unwrap_or_default());
+            let deployment = managers.vfabric.provider().deployment_of(&instance);
+            let program =
+                Digest::of(&serde_json::to_vec(&deployment.map(|deployment| &deployment.program)).unwrap_or_default());
             let budget = managers.vfabric.provider().budget_of(&instance);
             let share = managers.rear.allocation(&instance.allocation).and_then(|allocation| allocation.share());
             let lodger = share.map_or(Lodger::Node(customer), |share| Lodger::Partner(share.partner));
