@@ -362,7 +362,7 @@ impl Intent {
     pub fn library_references(&self) -> impl Iterator<Item = Reference> {
         let scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
         let images = self.workloads.iter().chain(scheduled).map(|component| &component.workload.image);
-        images.flat_map(|image| message::Image::from(image.clone()).library_references())
+        images.flat_map(|image| message::Program::from(image.clone()).library_references())
     }
 
     /// Returns the workloads whose pods have a bundle, by name.
@@ -417,13 +417,14 @@ impl Workload {
     fn make_deployed_pod(&mut self) -> Option<&mut Pod> {
         if let Image::Oci(image) = &mut self.image {
             let variable = |(name, value)| Variable { name, value: Value::Text(value) };
-            let container = Container {
+            let mut container = Container {
                 name: burst::SINGLE_CONTAINER.to_owned(),
                 image: std::mem::take(image),
                 args: std::mem::take(&mut self.args),
                 env: std::mem::take(&mut self.env).into_iter().map(variable).collect(),
                 ..Container::default()
             };
+            container.read_ulimits();
             self.image = Image::Pod(Box::new(Pod::single(container)));
         }
         match &mut self.image {

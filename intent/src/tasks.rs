@@ -4,12 +4,12 @@ use kernel::{IntentId, Key, Quantity, Span};
 use rear_proto::{
     library::Reference,
     limits::MAX_ARGUMENT,
-    pod::{Container, Mount, Value, Variable, Volume, VolumeSource},
+    pod::{Mount, Value, Variable, Volume, VolumeSource},
     tasks::{
         Attempt, Brief, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS, NUMBER_PLACEHOLDER,
         SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
     },
-    workload::Restart,
+    workload::{Purpose, Restart},
 };
 use serde::{Deserialize, Serialize};
 
@@ -270,9 +270,12 @@ impl Component {
 
     /// Returns the workload of a slot before it has a task.
     pub fn slot(&self, intent: IntentId, number: u16) -> Deployment {
-        let worker = self.tasks.as_ref().and_then(|tasks| tasks.worker.as_ref());
-        let workload = worker.map_or_else(|| self.workload.clone(), |worker| self.worker_pod(worker, key(intent)));
-        workload.deploy(self.replica_name(number))
+        let name = self.replica_name(number);
+        let Some(worker) = self.tasks.as_ref().and_then(|tasks| tasks.worker.as_ref()) else {
+            return self.workload.clone().deploy(name);
+        };
+        let key = key(intent);
+        Deployment { purpose: Purpose::Worker { key }, ..self.worker_pod(worker, key).deploy(name) }
     }
 
     /// Returns the workload of a task that has a pod or a component of its own.
@@ -288,16 +291,17 @@ impl Component {
             None => workload.env.extend(variables),
             Some(pod) => {
                 pod.hostname = pod.hostname.take().or_else(|| tasks.indexed.then(|| stem.clone()));
-                for Container { command, args, env, .. } in pod.init_containers.iter_mut().chain(&mut pod.containers) {
-                    command.iter_mut().chain(args).for_each(fill);
-                    // Other variables may refer to them.
-                    env.splice(..0, variables.clone().map(|(name, text)| Variable { name, value: Value::Text(text) }));
+                for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+                    container.command.iter_mut().chain(&mut container.args).for_each(fill);
+                    container.prepend_variables(
+                        variables.clone().map(|(name, text)| Variable { name, value: Value::Text(text) }),
+                    );
                 }
             }
         }
         // Its provider must not take it for the attempt before.
         let name = if number == 1 { stem } else { format!("{stem}-{number}") };
-        workload.deploy(name)
+        Deployment { purpose: Purpose::Task, ..workload.deploy(name) }
     }
 
     /// Returns the settings for its workers; `None` if it has none.

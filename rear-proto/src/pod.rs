@@ -1,6 +1,6 @@
 //! Pods: containers that run together on one machine, with those fields of Kubernetes that Tombolo supports.
 //!
-//! A pod is JSON also in messages and rows ([`Image::Pod`](crate::workload::Image::Pod)): its fields are optional.
+//! A pod is JSON also in messages and rows ([`Program::Pod`](crate::workload::Program::Pod)): its fields are optional.
 //! A node refuses a pod with a field that it doesn't know, and names the field.
 
 mod bundle;
@@ -8,9 +8,11 @@ mod call;
 mod check;
 mod compose;
 mod gpus;
+mod json;
 mod privileges;
 mod report;
 mod request;
+mod ulimits;
 mod usage;
 
 use kernel::{Digest, Quantity};
@@ -21,8 +23,10 @@ pub use self::{
     call::{LogLines, PodAction, PodAnswer, PodCall, Streams, Upgrade},
     check::check_mounts,
     compose::{COMPOSE, Seed, SeedSource},
+    privileges::Sudo,
     report::{ContainerEnd, ContainerReport, ContainerState, PodReport},
     request::{PodCommand, PodRequest},
+    ulimits::{Ulimit, Ulimits},
     usage::{ContainerUsage, MAX_USAGE, PodUsage, UsedGpu},
 };
 use crate::{
@@ -38,6 +42,9 @@ pub const MAX_CONTAINERS: usize = 16;
 pub const MAX_VOLUMES: usize = 64;
 /// The most files of a volume.
 pub const MAX_FILES: usize = 1024;
+/// The variable with which a provider tells a workload where it runs: the node's id, or only the domain's name if the
+/// workload belongs to another domain, which must not learn the node.
+pub const NODE_VARIABLE: &str = "TOMBOLO_NODE";
 
 /// Containers that run together on one machine. They share a network, so they reach each other at `localhost`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -85,7 +92,7 @@ pub struct Pod {
 
 /// One container of a pod.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+#[serde(remote = "Self", rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Container {
     /// Its name, unique in the pod.
     pub name: String,
@@ -160,6 +167,12 @@ pub struct Container {
     /// Capabilities of [`CAPABILITIES`] to keep although all are dropped.
     #[serde(skip_serializing_if = "is_default")]
     pub add_capabilities: Vec<String>,
+    /// Whether set-user-ID programs should work. In JSON, it is [among the capabilities](Self::as_written).
+    #[serde(skip)]
+    pub sudo: Sudo,
+    /// The limits of its processes. In JSON, they are [among the variables](Self::as_written).
+    #[serde(skip)]
+    pub ulimits: Ulimits,
     /// Whether its standard input stays open, without data: a shell, and some servers, end when theirs does.
     #[serde(skip_serializing_if = "is_default")]
     pub stdin: bool,
@@ -267,6 +280,16 @@ pub struct Mount {
     /// Whether the container can only read it.
     #[serde(skip_serializing_if = "is_default")]
     pub read_only: bool,
+}
+
+impl Mount {
+    /// Returns the path at which a container sees a file of the mounted volume.
+    pub fn path_of(&self, file: &File) -> String {
+        match self.sub_path {
+            Some(_) => self.path.clone(),
+            None => format!("{}/{}", self.path, file.path),
+        }
+    }
 }
 
 /// A repeated check of a container. All times are in seconds.
@@ -465,5 +488,22 @@ mod tests {
         assert_eq!((read.get(0), read.get(1)), (Some(&b"secret"[..]), None));
         assert!(!format!("{read:?}").contains("secret"));
         assert!(Bundle::decode(&bytes[..bytes.len() - 1]).is_err());
+    }
+
+    #[test]
+    fn file_times_follow_the_layout_of_stored_bundles() {
+        let stored = [b"\0tombolo bundle 1".as_slice(), &[7; 32], b"\x01\x01a"].concat();
+        let plain = Bundle::decode(&stored).unwrap();
+        assert_eq!(plain.encode(), stored);
+
+        let timed = |path: &str, time| {
+            let mut bundle = plain.clone();
+            bundle.times.insert((0, path.to_owned()), time);
+            Bundle::decode(&bundle.encode()).unwrap()
+        };
+        assert_eq!(timed("/a", 5).times[&(0, "/a".to_owned())], 5);
+        assert!(plain.is_equivalent_to(&timed("/a", 5)));
+        assert!(timed("/a", 5).is_equivalent_to(&timed("/a", 6)));
+        assert!(!timed("/a", 5).is_equivalent_to(&timed("/b", 5)));
     }
 }

@@ -100,7 +100,7 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
         // Kubelets set them to the API server of their own cluster.
         for container in converted.init_containers.iter_mut().chain(&mut converted.containers) {
             let own = variables.iter().cloned().map(|(name, value)| Variable { name, value: PodValue::Text(value) });
-            container.env.splice(0..0, own);
+            container.prepend_variables(own);
         }
         converted.hostname.get_or_insert_with(|| name_of(&pod.name_any()));
         let containers = converted.init_containers.iter_mut().chain(&mut converted.containers);

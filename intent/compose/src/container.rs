@@ -9,7 +9,7 @@ use crate::{amounts, field::Field, names, ulimits, words};
 const INTERVAL: u32 = 30;
 const RETRIES: u32 = 3;
 
-pub(crate) fn read(name: &str, service: &Field<'_>, has_gpus: bool) -> Container {
+pub(crate) fn read(name: &str, service: &Field<'_>) -> Container {
     let mut container = Container {
         name: names::label(name),
         image: image(service).unwrap_or_default().to_owned(),
@@ -21,17 +21,13 @@ pub(crate) fn read(name: &str, service: &Field<'_>, has_gpus: bool) -> Container
         readiness_probe: service.get("healthcheck").and_then(|check| probe(&check)),
         stop_signal: service.word("stop_signal").map(str::to_owned),
         pre_stop: pre_stop(service),
-        env: Vec::from_iter(ulimits::read(service)),
+        ulimits: ulimits::read(service),
         ..Container::default()
     };
     read_command(service, &mut container);
     read_user(service, &mut container);
-    // AMD's instructions add this capability to every container.
-    let is_for_debuggers = |name: &String| has_gpus && name.to_uppercase().ends_with("SYS_PTRACE");
-    let (unneeded, added): (Vec<_>, Vec<_>) = service.texts("cap_add").into_iter().partition(is_for_debuggers);
-    let given = capabilities(&added, &service.texts("cap_drop"));
+    let given = capabilities(&service.texts("cap_add"), &service.texts("cap_drop"));
     if let Some(field) = service.get("cap_add") {
-        unneeded.iter().for_each(|name| field.note(format!("left out: {name}, which only debuggers need")));
         given.note.into_iter().for_each(|text| field.note(text));
         given.refusal.into_iter().for_each(|text| field.refuse(format!("{text}, or add '--without {name}'")));
     }

@@ -2,10 +2,7 @@
 
 use intent::{Condition, DataRules};
 use kernel::Quantity;
-use rear_proto::{
-    pod::{Check, Value},
-    workload::Restart,
-};
+use rear_proto::{pod::Check, workload::Restart};
 
 use crate::sample::{sample, web};
 
@@ -175,7 +172,7 @@ fn containers_of_one_pod_keep_their_order() {
 #[test]
 fn all_refusals_come_at_once_and_services_can_be_left_out() {
     let text = "services:
-  web: { image: a, build: ., pids_limit: 9, depends_on: [watch], x-own: 1, privileged: false }
+  web: { image: a, build: ., cpu_shares: 9, depends_on: [watch], x-own: 1, privileged: false }
   watch:
     image: a
     privileged: true
@@ -193,19 +190,17 @@ fn all_refusals_come_at_once_and_services_can_be_left_out() {
     assert_eq!(errors.lines().count(), 6, "{errors}");
     let app = sample(text).with(|options| options.without = vec!["watch".into(), "api".into()]).runs();
     assert_eq!(app.names(), ["web"]);
-    app.has_note("web: pids_limit: left out");
+    app.has_note("web: cpu_shares: left out");
     web("").with(|options| options.without = vec!["wbe".into()]).is_refused(&["there is no service 'wbe'"]);
 }
 
 #[test]
-fn ulimits_travel_in_a_variable() {
+fn ulimits_are_read() {
     let app = web("ulimits: { nproc: 65535, nofile: { soft: 20, hard: '40' }, memlock: -1 }").runs();
-    let variable = &app.container("web").env[0];
-    assert_eq!(variable.name, "TOMBOLO_ULIMITS");
-    assert_eq!(variable.value, Value::Text("memlock=-1:-1,nofile=20:40,nproc=65535:65535".to_owned()));
+    assert_eq!(app.container("web").ulimits.to_string(), "memlock=-1:-1,nofile=20:40,nproc=65535:65535");
     app.has_note("Kubernetes clusters keep their own limits");
     web("ulimits: { files: 1 }").is_refused(&["no such limit"]);
-    assert!(web("ulimits: {}").runs().container("web").env.is_empty());
+    assert!(web("ulimits: {}").runs().container("web").ulimits.0.is_empty());
     web("ulimits: { nofile: many, core: { soft: 1 } }").is_refused(&["expected a whole number", "'hard' is missing"]);
 }
 
@@ -245,6 +240,11 @@ fn udp_port_that_is_only_exposed_is_refused_if_others_could_use_it() {
 }
 
 #[test]
+fn published_udp_port_needs_a_provider_with_udp() {
+    assert!(!web("ports: [53/udp]").runs().component("web").workload.ports[0].optional);
+}
+
+#[test]
 fn restarts_are_counted_only_for_a_whole_workload() {
     let retries = |setting| web(setting).runs().component("web").workload.retries;
     let deploy = "deploy: { restart_policy: { condition: on-failure, max_attempts: 2 } }";
@@ -275,6 +275,14 @@ fn keys_that_would_change_their_meaning_are_refused() {
     for (setting, why) in [
         ("extra_hosts: ['db:10.0.0.5']", "host names can't be added"),
         ("dns: 10.0.0.2", "private name server"),
+        ("dns: 100.100.100.100", "private name server"),
+        ("dns: 'fd00::1'", "private name server"),
+        ("network_mode: host, ports: [80]", "the host's network"),
+        ("userns_mode: keep-id", "how user ids are mapped"),
+        ("cgroup: host", "control groups"),
+        ("pids_limit: 9", "number of processes"),
+        ("storage_opt: { size: 20G }", "'disk' in 'x-tombolo'"),
+        ("security_opt: ['seccomp=unconfined']", "or run without one"),
         ("dns_search: [lab.example.org]", "search domains"),
         ("external_links: [db]", "only the services of this file"),
         ("security_opt: ['seccomp=strict.json']", "own security profile"),
@@ -289,7 +297,7 @@ fn keys_that_would_change_their_meaning_are_refused() {
     ] {
         web(setting).is_refused(&[why]);
     }
-    web("dns: [1.1.1.1], dns_search: ., security_opt: ['label:disable']").runs();
+    web("cgroup: private, dns: [1.1.1.1], dns_search: ., security_opt: ['label:disable']").runs();
 }
 
 #[test]

@@ -78,6 +78,7 @@ pub(crate) fn read(container: &Written, inherited: Inherited, at: &At, scope: &m
         ..Container::default()
     };
     read.env = variables::read(container, at, scope);
+    read.read_ulimits();
     security::read(security_context.as_ref(), inherited, &mut read, &at.field("securityContext"));
     read
 }

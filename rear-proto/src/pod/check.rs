@@ -82,8 +82,7 @@ impl Container {
         at_most("mounts", self.mounts.len(), MAX_VOLUMES)?;
         unique("mounts", self.mounts.iter().map(|mount| mount.path.as_str()))?;
         self.mounts.iter().try_for_each(|mount| mount.check(pod))?;
-        let known = |name: &&String| *name != "ALL" && !CAPABILITIES.contains(&name.as_str());
-        if let Some(other) = self.add_capabilities.iter().find(known) {
+        if let Some(other) = self.add_capabilities.iter().find(|name| !CAPABILITIES.contains(&name.as_str())) {
             return Err(format!(
                 "the capability {other} is not available; containers may have {}",
                 CAPABILITIES.join(", ")

@@ -1,43 +1,45 @@
 //! The privileges of a container beyond [`CAPABILITIES`](super::CAPABILITIES): set-user-ID programs, and the audit log.
-//!
-//! A container states its wishes as entries in its lists of capabilities, which count towards its digest.
 
 use super::Container;
 
-/// Among the added capabilities, this asks for everything that the provider permits.
-const ALL: &str = "ALL";
-/// Among the dropped capabilities, this disables set-user-ID programs.
-const NEW_PRIVILEGES: &str = "NEW_PRIVILEGES";
+/// Whether set-user-ID programs such as `sudo` should work in a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Sudo {
+    /// The container doesn't say, as in the pods of old rows, whose files may forbid such programs.
+    #[default]
+    Unstated,
+    /// They should work if the provider allows it.
+    Wanted,
+    /// The container's file forbids them.
+    Forbidden,
+}
 
 impl Container {
     /// The capability that sshd needs for a login with a terminal. With Docker and Podman, a container has it unless it drops it.
     pub const AUDIT_WRITE: &str = "AUDIT_WRITE";
 
     /// States whether set-user-ID programs such as `sudo` should work. They never do if it drops capabilities or forbids root.
-    pub fn request_sudo(&mut self, is_wanted: bool) {
-        match (self.is_restricted(), is_wanted) {
-            (true, _) => {}
-            (false, true) => self.add_capabilities.push(ALL.to_owned()),
-            (false, false) => self.drop_capabilities.push(NEW_PRIVILEGES.to_owned()),
+    pub const fn request_sudo(&mut self, is_wanted: bool) {
+        if !self.is_restricted() {
+            self.sudo = if is_wanted { Sudo::Wanted } else { Sudo::Forbidden };
         }
     }
 
-    /// Returns whether set-user-ID programs should work. A container must ask, because the pods in old rows don't say
-    /// whether their file forbids such programs.
+    /// Returns whether set-user-ID programs should work.
     pub fn wants_sudo(&self) -> bool {
-        !self.is_restricted() && self.add_capabilities.iter().any(|name| name == ALL)
+        !self.is_restricted() && self.sudo == Sudo::Wanted
     }
 
     /// Returns whether it keeps [`AUDIT_WRITE`](Self::AUDIT_WRITE).
     pub fn wants_audit_write(&self) -> bool {
-        !self.drop_capabilities.iter().any(|name| name == ALL || name == Self::AUDIT_WRITE)
+        !self.drop_capabilities.iter().any(|name| name == "ALL" || name == Self::AUDIT_WRITE)
     }
 
     /// Returns the container without these wishes, as earlier versions stored it for the same file.
     #[must_use]
     pub fn without_privilege_requests(mut self) -> Self {
-        self.add_capabilities.retain(|name| name != ALL);
-        self.drop_capabilities.retain(|name| name != NEW_PRIVILEGES && name != Self::AUDIT_WRITE);
+        self.sudo = Sudo::Unstated;
+        self.drop_capabilities.retain(|name| name != Self::AUDIT_WRITE);
         self
     }
 

@@ -28,7 +28,7 @@ use driver::lifecycle::Ended;
 use driver::spec::Limits;
 use driver::variables::Variables;
 use driver::{Cause, Reason};
-use rear_proto::pod::Container;
+use rear_proto::pod::{Container, Ulimits};
 use rear_proto::tasks::SALVAGE_VARIABLE;
 use tokio::sync::watch;
 
@@ -130,9 +130,10 @@ impl Member {
         let env = search_path::resolve(&self.container, self.image.path.as_deref());
         let variables = Variables::of(&workload.spec, &Container { env, ..self.container.clone() })?;
         let expand = |texts: &[String]| texts.iter().map(|text| variables.expand(text)).collect::<Result<_, _>>();
-        let requested_ulimits = variables.get(ulimits::VARIABLE).unwrap_or_default();
+        let requested_ulimits =
+            variables.get(Ulimits::VARIABLE).map_or_else(|| self.container.ulimits.clone(), Ulimits::parse);
         let is_docker = workload.engine.profile().is_docker;
-        let ulimits = workload.engine.default_ulimits.lock().grant(requested_ulimits, is_docker, &workload.logs);
+        let ulimits = workload.engine.default_ulimits.lock().grant(&requested_ulimits, is_docker, &workload.logs);
         Ok(ContainerPlan {
             spec: &workload.spec,
             container: &self.container,

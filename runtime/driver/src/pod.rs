@@ -8,18 +8,19 @@ mod sample;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kernel::{Resources, Span};
-use rear_proto::pod::{Bundle, CAPABILITIES, Container, Pod, Value};
+use rear_proto::pod::{Bundle, CAPABILITIES, Container, File, Pod, Value};
 use rear_proto::tasks::WORKER_PORT;
 use sha2::{Digest as _, Sha256};
 
 pub use self::disk::{LEAST_DISK, contract_disk_bytes};
 pub use self::division::{limits, memory_of};
 pub use self::gpu_kind::GpuKind;
-pub use self::sample::{detailed_sample, sample};
+pub use self::sample::{detailed_sample, sample, samples_with_ulimits};
 use crate::data::PodOptions;
+use crate::image::is_same_image;
 use crate::spec::{Limits, Restart};
 
 /// The address of a pod that a container engine runs, in the pod's namespace. Connections from outside come from it: some
@@ -81,6 +82,11 @@ pub struct Place {
 }
 
 impl PodSpec {
+    /// Returns whether an image is one of [`Self::local_images`].
+    pub fn is_local_image(&self, image: &str) -> bool {
+        self.local_images.iter().any(|local| is_same_image(local, image))
+    }
+
     /// Returns the name of its machine. By default, no service has the same one: it would hide the service from the pod.
     pub fn hostname(&self) -> String {
         let digest = hex::encode(Sha256::digest(&self.id));
@@ -126,6 +132,16 @@ pub fn content(spec: &PodSpec, value: &Value) -> Result<Vec<u8>, String> {
         Value::PodIp => POD_ADDRESS.to_string().into_bytes(),
         Value::NodeName => spec.node_name.clone().into_bytes(),
     })
+}
+
+/// Returns when a file of a volume was last modified, if it comes from the owner's machine.
+pub fn modified(spec: &PodSpec, volume: &str, file: &File) -> Option<SystemTime> {
+    let Value::Bundled(number) = file.content else { return None };
+    let times = &spec.bundle.as_ref()?.times;
+    let mounts = spec.pod.all_containers().flat_map(|container| &container.mounts);
+    let mut paths = mounts.filter(|mount| mount.volume == volume).map(|mount| mount.path_of(file));
+    let time = paths.find_map(|path| times.get(&(number, path)))?;
+    UNIX_EPOCH.checked_add(Duration::from_nanos(*time))
 }
 
 /// Returns the capabilities of a container: all that it may have, without those that it drops.

@@ -62,6 +62,7 @@ fn digest(
 ) -> Result<String, String> {
     let pod = &spec.pod;
     let limits = limits(spec, container);
+    let container = &container.as_written();
     let mounted = pod.volumes.iter().filter(|volume| container.mounts.iter().any(|mount| mount.volume == volume.name));
     let sources = mounted.map(|volume| match volume.source {
         VolumeSource::Empty { memory: true, size } => json!(memory_of(spec, size)),
@@ -112,7 +113,7 @@ pub(crate) fn is_unchanged(found: &ContainerInspectResponse, spec: &PodSpec, dig
 
 #[cfg(test)]
 mod tests {
-    use driver::pod::{detailed_sample, sample};
+    use driver::pod::{detailed_sample, sample, samples_with_ulimits};
     use kernel::Quantity;
     use rear_proto::pod::Pod;
 
@@ -158,6 +159,15 @@ mod tests {
             "430a4bc5831cb5e077307c2668cbd6afca74ed5682331541dbe706e3b9b09247",
         ];
         assert_eq!([found.settings, found.definition], pinned);
+    }
+
+    #[test]
+    fn fields_have_the_digests_of_their_stored_form() {
+        let [typed, stored] = samples_with_ulimits().map(|spec| {
+            let found = digests(&spec, &spec.pod.containers[0], &[], &Folders::default(), Path::new("/pod")).unwrap();
+            [found.settings, found.definition]
+        });
+        assert_eq!(typed, stored);
     }
 
     #[test]

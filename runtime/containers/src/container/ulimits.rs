@@ -7,14 +7,12 @@ use std::collections::BTreeMap;
 
 use bollard::models::{ContainerInspectResponse, ResourcesUlimits};
 use driver::logs::Logs;
+use rear_proto::pod::{Ulimit, Ulimits};
 use serde::{Deserialize, Serialize};
 
-/// The variable in which a container asks for limits, as in `nofile=1024:4096,core=-1:-1`. The crate `compose` writes it.
-pub(super) const VARIABLE: &str = "TOMBOLO_ULIMITS";
 const OPEN_FILES: &str = "nofile";
 /// The default of Docker before version 29. With much more, programs that close every possible descriptor take minutes to start.
 const DEFAULT_OPEN_FILES: u64 = 1 << 20;
-const UNLIMITED: u64 = u64::MAX;
 /// The engine's name for each limit, and its title in `/proc/self/limits`.
 const TITLES: [(&str, &str); 15] = [
     ("core", "Max core file size"),
@@ -38,28 +36,24 @@ const TITLES: [(&str, &str); 15] = [
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct DefaultUlimits(BTreeMap<String, Ulimit>);
 
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct Ulimit {
-    soft: u64,
-    hard: u64,
-}
-
 impl DefaultUlimits {
     /// Reads the text of `/proc/self/limits` in a container.
     pub(crate) fn parse(table: &str) -> Self {
         let mut limits = BTreeMap::new();
         for (name, title) in TITLES {
             let Some(row) = table.lines().find_map(|line| line.strip_prefix(title)) else { continue };
-            let mut amounts = row.split_whitespace().map(amount);
-            if let (Some(Some(soft)), Some(Some(hard))) = (amounts.next(), amounts.next()) {
-                limits.insert(name.to_owned(), Ulimit { soft, hard });
+            let mut amounts = row.split_whitespace();
+            if let (Some(soft), Some(hard)) = (amounts.next(), amounts.next())
+                && let Some(limit) = Ulimit::parse(soft, hard)
+            {
+                limits.insert(name.to_owned(), limit);
             }
         }
         Self(limits)
     }
 
-    /// Returns the limits to set for a container with this value of [`VARIABLE`]. Its log says which ones it can't get.
-    pub(super) fn grant(&self, request: &str, is_docker: bool, logs: &Logs) -> Vec<ResourcesUlimits> {
+    /// Returns the limits to set for a container that asks for these. Its log says which ones it can't get.
+    pub(super) fn grant(&self, requested: &Ulimits, is_docker: bool, logs: &Logs) -> Vec<ResourcesUlimits> {
         let mut granted = BTreeMap::new();
         if let Some(&Ulimit { soft, hard }) = self.0.get(OPEN_FILES) {
             let generous = hard.min(DEFAULT_OPEN_FILES);
@@ -67,8 +61,7 @@ impl DefaultUlimits {
                 granted.insert(OPEN_FILES, Ulimit { soft: generous, hard });
             }
         }
-        let requested: BTreeMap<_, _> = request.split(',').filter_map(parse_entry).collect();
-        for (name, wanted) in requested {
+        for (name, wanted) in &requested.0 {
             let Some(default) = self.0.get(name) else { continue };
             if wanted.soft > default.hard {
                 logs.note(&format!("the ulimit '{name}' is {}, because the provider allows no more", default.hard));
@@ -82,7 +75,7 @@ impl DefaultUlimits {
                 granted.entry(name).or_insert(*default);
             }
         }
-        granted.into_iter().map(|(name, limit)| limit.for_engine(name)).collect()
+        granted.into_iter().map(|(name, limit)| for_engine(name, limit)).collect()
     }
 
     /// Returns whether an existing container's limits are still within the engine's. Otherwise it may be unable to start.
@@ -91,29 +84,15 @@ impl DefaultUlimits {
         limits.all(|limit| {
             // Podman reports the kernel's names.
             let name = limit.name.as_deref().unwrap_or_default().trim_start_matches("RLIMIT_").to_lowercase();
-            let hard = u64::try_from(limit.hard.unwrap_or_default()).unwrap_or(UNLIMITED);
+            let hard = u64::try_from(limit.hard.unwrap_or_default()).unwrap_or(u64::MAX);
             self.0.get(&name).is_none_or(|default| hard <= default.hard)
         })
     }
 }
 
-impl Ulimit {
-    fn for_engine(self, name: &str) -> ResourcesUlimits {
-        let soft = i64::try_from(self.soft).unwrap_or(-1);
-        let hard = i64::try_from(self.hard).unwrap_or(-1);
-        ResourcesUlimits { name: Some(name.to_owned()), soft: Some(soft), hard: Some(hard) }
-    }
-}
-
-/// Reads `NAME=SOFT:HARD`, or `NAME=BOTH`.
-fn parse_entry(entry: &str) -> Option<(&str, Ulimit)> {
-    let (name, amounts) = entry.split_once('=')?;
-    let (soft, hard) = amounts.split_once(':').unwrap_or((amounts, amounts));
-    Some((name, Ulimit { soft: amount(soft)?, hard: amount(hard)? }))
-}
-
-fn amount(text: &str) -> Option<u64> {
-    if matches!(text, "unlimited" | "-1") { Some(UNLIMITED) } else { text.parse().ok() }
+fn for_engine(name: &str, limit: Ulimit) -> ResourcesUlimits {
+    let (soft, hard) = limit.signed();
+    ResourcesUlimits { name: Some(name.to_owned()), soft: Some(soft), hard: Some(hard) }
 }
 
 #[cfg(test)]
@@ -126,7 +105,7 @@ mod tests {
             "Limit  Soft Limit  Hard Limit  Units\nMax stack size  8388608  unlimited  bytes\n\
              Max open files  {open_files}  files\nMax realtime priority  0  0\n"
         );
-        let limits = DefaultUlimits::parse(&table).grant(request, true, &Logs::new(1024, None));
+        let limits = DefaultUlimits::parse(&table).grant(&Ulimits::parse(request), true, &Logs::new(1024, None));
         let texts = limits
             .into_iter()
             .map(|limit| format!("{}={}:{}", limit.name.unwrap(), limit.soft.unwrap(), limit.hard.unwrap()));
@@ -143,7 +122,7 @@ mod tests {
     #[test]
     fn container_is_outdated_once_the_engine_allows_less() {
         let before = DefaultUlimits::parse("Max open files 4096 4096\nMax processes 900 900");
-        let ulimits = Some(before.grant("nofile=100", false, &Logs::new(1024, None)));
+        let ulimits = Some(before.grant(&Ulimits::parse("nofile=100"), false, &Logs::new(1024, None)));
         let host_config = Some(bollard::models::HostConfig { ulimits, ..Default::default() });
         let container = ContainerInspectResponse { host_config, ..Default::default() };
         assert!(before.permit(&container));

@@ -9,7 +9,8 @@ use super::{PodSpec, Pull};
 use crate::spec::{Limits, Restart};
 
 /// The fields that the digests of 0.3 and earlier leave out while they have their defaults.
-const LATER_FIELDS: [&str; 9] = [
+const LATER_FIELDS: [&str; 10] = [
+    "sudo: Unstated, ulimits: Ulimits({}), ",
     ", stop_signal: None, restart: None",
     "share_processes: false, ",
     "stdin: false, ",
@@ -77,6 +78,10 @@ impl PodSpec {
             self;
         let Limits { memory_bytes, cpu_millis, wall, .. } = self.limits;
         let storage_bytes = self.storage_bytes();
+        let mut pod = pod.clone();
+        for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+            *container = container.as_written();
+        }
         let text = format!(
             "PodSpec {{ id: {id:?}, name: {name:?}, pod: {pod:?}, bundle: {bundle:?}, pull: {pull:?}, \
              local_images: {local_images:?}, ports: {ports:?}, limits: Limits {{ memory_bytes: {memory_bytes}, \
@@ -93,7 +98,7 @@ mod tests {
     use rear_proto::pod::{Bundle, Container, Pod};
 
     use super::*;
-    use crate::pod::{detailed_sample, sample};
+    use crate::pod::{detailed_sample, sample, samples_with_ulimits};
 
     /// The labels that 0.3 and 0.4 give the same pod.
     const LABELS: [&str; 2] = [
@@ -137,6 +142,12 @@ mod tests {
             "bf36e8eeb48e0a7860b4e2ec4c8702479c9308e2debf107a626aef6d3e105e74",
         ];
         assert_eq!(found, pinned);
+    }
+
+    #[test]
+    fn fields_have_the_digests_of_their_stored_form() {
+        let [typed, stored] = samples_with_ulimits().map(|spec| [spec.digest(), spec.legacy_digest(&[])]);
+        assert_eq!(typed, stored);
     }
 
     #[test]

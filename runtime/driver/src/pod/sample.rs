@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use kernel::{Quantity, Resources};
-use rear_proto::pod::{Check, Container, File, Mount, Pod, PreStop, Probe, Value, Variable, Volume, VolumeSource};
+use rear_proto::pod::{
+    Check, Container, File, Mount, NODE_VARIABLE, Pod, PreStop, Probe, Sudo, Ulimits, Value, Variable, Volume,
+    VolumeSource,
+};
 
 use super::{Place, PodSpec, Pull};
 use crate::data::PodOptions;
@@ -29,6 +32,25 @@ pub fn sample(pod: Pod) -> PodSpec {
         place: Place::default(),
         options: PodOptions::default(),
     }
+}
+
+/// Returns a replica that has ulimits and forbids `sudo`, after its provider has added variables. It comes first with fields, and
+/// then as version 0.5 had it.
+pub fn samples_with_ulimits() -> [PodSpec; 2] {
+    let limits = "core=-1:-1,nofile=1024:2048";
+    let text = |text: &str| Value::Text(text.to_owned());
+    let env = [
+        ("SERVICE_BINDING_ROOT", text("/bindings")),
+        (NODE_VARIABLE, Value::NodeName),
+        ("TOMBOLO_ULIMITS", text(limits)),
+        ("MODE", text("fast")),
+    ];
+    let env = env.map(|(name, value)| Variable { name: name.to_owned(), value }).into();
+    let mut stored = Container { name: "web".to_owned(), env, ..Container::default() };
+    let mut typed = Container { sudo: Sudo::Forbidden, ulimits: Ulimits::parse(limits), ..stored.clone() };
+    typed.env.remove(2);
+    stored.drop_capabilities.push("NEW_PRIVILEGES".to_owned());
+    [typed, stored].map(|container| sample(Pod::single(container)))
 }
 
 /// Returns a replica with a value in most fields, for the tests that pin its digests. Existing containers carry those digests, so
@@ -80,7 +102,7 @@ pub fn detailed_sample() -> PodSpec {
         non_root: true,
         read_only: true,
         drop_capabilities: texts(&["KILL"]),
-        add_capabilities: texts(&["ALL"]),
+        sudo: Sudo::Wanted,
         ..Container::default()
     };
     let pod = Pod {
