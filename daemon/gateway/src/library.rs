@@ -77,8 +77,11 @@ async fn changes(
     match agent.read(read).await? {
         LibraryAnswer::Changes { changes, next, more } => Ok(axum::Json(ChangeList::new(changes, next, more))),
         LibraryAnswer::Refused(refusal) => Err(refusal.into()),
-        LibraryAnswer::Blob(_) | LibraryAnswer::Proof(_) | LibraryAnswer::Found(_) | LibraryAnswer::Terms(_) => {
-            Err(Refusal::from(Code::Unavailable).into())
-        }
+        LibraryAnswer::Blob(_)
+        | LibraryAnswer::Proof(_)
+        | LibraryAnswer::Found(_)
+        | LibraryAnswer::Terms(_)
+        | LibraryAnswer::Grant(_)
+        | LibraryAnswer::Tag(_) => Err(Refusal::from(Code::Unavailable).into()),
     }
 }
