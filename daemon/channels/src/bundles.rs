@@ -79,12 +79,12 @@ impl Bundles {
     /// Lets pods of a changed intent use their former bundles, by workload, if the values are the same. Otherwise each change
     /// would replace them all, since every bundle has its own digest.
     pub fn reuse(&self, before: &BTreeMap<String, Digest>, intent: &mut Intent) {
-        let values = |digest: &Digest| Some(Bundle::decode(&self.load(digest)?).ok()?.values);
+        let read = |digest: &Digest| Bundle::decode(&self.load(digest)?).ok();
         let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
         for Component { workload, .. } in intent.workloads.iter_mut().chain(scheduled) {
             let Image::Pod(pod) = &mut workload.image else { continue };
             let Some((old, new)) = before.get(&workload.name).zip(pod.bundle.as_mut()) else { continue };
-            if values(old).is_some_and(|old| values(new) == Some(old)) {
+            if read(old).zip(read(new)).is_some_and(|(old, new)| old.is_equivalent_to(&new)) {
                 *new = *old;
             }
         }

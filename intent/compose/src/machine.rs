@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     path::{Component, Path, PathBuf},
+    time::SystemTime,
 };
 
 /// The machine on which a project lies. Errors are the reasons for a message, such as "permission denied".
@@ -26,6 +27,9 @@ pub trait Machine {
     fn has_come_home(&self, _: &Path) -> bool {
         false
     }
+
+    /// Returns when a file was last modified.
+    fn modified(&self, file: &Path) -> Option<SystemTime>;
 
     /// Returns the content of a file, unchanged.
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String>;
@@ -77,6 +81,8 @@ pub struct Memory {
     pub variables: BTreeMap<String, String>,
     /// Contents by absolute paths.
     pub files: BTreeMap<PathBuf, Vec<u8>>,
+    /// The times of those files that have one.
+    pub times: BTreeMap<PathBuf, SystemTime>,
 }
 
 impl Machine for Memory {
@@ -111,6 +117,10 @@ impl Machine for Memory {
             Some((path.strip_prefix(folder).ok()?.to_owned(), file))
         };
         Ok(self.files.iter().filter_map(member).collect())
+    }
+
+    fn modified(&self, file: &Path) -> Option<SystemTime> {
+        self.times.get(file).copied()
     }
 
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {

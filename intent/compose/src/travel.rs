@@ -1,6 +1,9 @@
 //! Reads the mounted files and folders that travel with an application.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::UNIX_EPOCH,
+};
 
 use intent::local_folder;
 
@@ -26,12 +29,14 @@ pub(crate) struct Content {
     pub(crate) path: String,
     pub(crate) bytes: Vec<u8>,
     pub(crate) mode: u32,
+    /// In nanoseconds since 1970.
+    pub(crate) modified: Option<u64>,
 }
 
 impl Content {
     /// Creates the only file of a volume.
     pub(crate) fn single(bytes: Vec<u8>, mode: u32) -> Self {
-        Self { path: SINGLE_FILE.to_owned(), bytes, mode }
+        Self { path: SINGLE_FILE.to_owned(), bytes, mode, modified: None }
     }
 }
 
@@ -44,7 +49,9 @@ pub(crate) fn read(root: &Found, cx: &Context<'_>) -> Result<Travel, String> {
     }
     let mut contents = Vec::new();
     for ListedFile { inner, path, mode } in files {
-        let file = Content::single(bytes(&path, cx)?, mode & 0o777);
+        let since_epoch = cx.machine.modified(&path).map(|time| time.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let modified = since_epoch.map(|span| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
+        let file = Content { modified, ..Content::single(bytes(&path, cx)?, mode & 0o777) };
         contents.push(if inner.is_empty() { file } else { Content { path: inner, ..file } });
     }
     Ok(Travel::InPod(contents))

@@ -22,13 +22,14 @@ use crate::{
 pub(crate) fn resolve(services: &mut [Service<'_>]) {
     for service in services.iter_mut() {
         service.mounts = by_target(std::mem::take(&mut service.mounts));
-        let nested = nested(&service.mounts);
-        service.mounts = by_target(std::mem::take(&mut service.mounts).into_iter().chain(nested));
+        add_nested(&mut service.mounts, &BTreeSet::new());
     }
     let all = services.iter().flat_map(|service| &service.mounts);
     let written: BTreeSet<_> = all.filter(|mount| !mount.read_only).filter_map(store).cloned().collect();
+    // Only now is it known which folders change below read-only parents.
+    services.iter_mut().for_each(|service| add_nested(&mut service.mounts, &written));
     check_subpaths(services);
-    check_subfolders(services);
+    check_subfolders(services, &written);
     for Mounted { field, source, .. } in services.iter_mut().flat_map(|service| &mut service.mounts) {
         let Source::Kept { store: store @ Store::Folder(_), start, .. } = source else { continue };
         let Store::Folder(path) = &*store else { continue };
@@ -69,48 +70,50 @@ fn by_target<'a>(mounts: impl IntoIterator<Item = Mounted<'a>>) -> Vec<Mounted<'
     sorted.into_values().collect()
 }
 
-/// Returns the paths at which a service sees a folder through writable mounts of its parents.
-fn places_in_parents(folder: &Path, mounts: &[Mounted<'_>]) -> Vec<String> {
+/// Returns the paths at which a service sees a folder through mounts of its parents, each with whether it is read-only. The copy
+/// in a read-only parent is sufficient unless the folder is among the `written` ones.
+fn places_in_parents(mount: &Mounted<'_>, mounts: &[Mounted<'_>], written: &BTreeSet<Store>) -> Vec<(String, bool)> {
     let mut places = Vec::new();
-    for outer in mounts.iter().filter(|outer| !outer.read_only) {
+    let Some(own @ Store::Folder(folder)) = store(mount) else { return places };
+    for outer in mounts.iter().filter(|outer| !outer.read_only || written.contains(own)) {
         let Some(Store::Folder(parent)) = store(outer) else { continue };
         let Some(inner) = folder.strip_prefix(parent).ok().filter(|_| folder != parent) else { continue };
         let place = Path::new(&outer.target).join(inner);
         let covers = |other: &Mounted<'_>| place.starts_with(&other.target) && other.target.len() > outer.target.len();
         if !mounts.iter().any(covers) {
-            places.push(place.display().to_string());
+            places.push((place.display().to_string(), outer.read_only));
         }
     }
     places
 }
 
-/// Returns further mounts of the folders that a service also sees through a parent, so that both paths have the same files.
-fn nested<'a>(mounts: &[Mounted<'a>]) -> Vec<Mounted<'a>> {
+/// Adds further mounts of the folders that a service also sees through a parent, so that both paths have the same files.
+fn add_nested(mounts: &mut Vec<Mounted<'_>>, written: &BTreeSet<Store>) {
     let mut added = Vec::new();
     for mount in mounts.iter().take(MAX_VOLUMES) {
-        let Some(Store::Folder(folder)) = store(mount) else { continue };
         let size = size_of::<Mounted<'_>>() + files(mount).iter().map(|file| file.bytes.len()).sum::<usize>();
-        for target in places_in_parents(folder, mounts) {
+        for (target, read_only) in places_in_parents(mount, mounts, written) {
             if mount.field.ok(mount.field.cx.grow(size)).is_none() {
-                return added;
+                return;
             }
-            added.push(Mounted { target, read_only: false, ..mount.clone() });
+            added.push(Mounted { target, read_only, ..mount.clone() });
         }
     }
-    added
+    *mounts = by_target(std::mem::take(mounts).into_iter().chain(added));
 }
 
-/// Refuses a folder that another service can only reach through a writable mount of its parent: each mount is a separate copy.
-fn check_subfolders(services: &[Service<'_>]) {
+/// Refuses a folder that another service can only reach through a mount of its parent: each mount is a separate copy.
+fn check_subfolders(services: &[Service<'_>], written: &BTreeSet<Store>) {
     for mount in services.iter().flat_map(|service| &service.mounts) {
         let Some(Store::Folder(path)) = store(mount) else { continue };
         for Service { name, mounts, .. } in services {
-            for place in places_in_parents(path, mounts) {
+            for (place, read_only) in places_in_parents(mount, mounts, written) {
                 let shown = shown(&mount.field, path);
+                let options = if read_only { ":ro" } else { "" };
                 mount.field.refuse(format!(
                     "{name} mounts a parent of {shown}, and neither service would see what the other writes there: to \
-                     share the folder, add '{shown}:{place}' to the volumes of {name}. If {name} doesn't use it, add \
-                     '{place}' instead"
+                     share the folder, add '{shown}:{place}{options}' to the volumes of {name}. If {name} doesn't use it, \
+                     add '{place}' instead"
                 ));
             }
         }
@@ -162,7 +165,7 @@ fn add_mount_points(mounts: &mut [Mounted<'_>]) {
                 .any(|file| Path::new(&file.path).starts_with(inner) || Path::new(inner).starts_with(&file.path))
             {
                 let path = if *is_file { inner.to_owned() } else { format!("{inner}/.keep") };
-                files.push(Content { path, bytes: Vec::new(), mode: 0o444 });
+                files.push(Content { path, bytes: Vec::new(), mode: 0o444, modified: None });
             }
         }
     }
@@ -188,14 +191,6 @@ impl Volumes {
     /// Adds the volume of a mount, unless another container has added it.
     pub(crate) fn mount(&mut self, mounted: &Mounted<'_>, contents: &mut Contents) -> Mount {
         let Mounted { field, target, read_only, source } = mounted;
-        let mut files = |files: &[Content]| {
-            let file = |content: &Content| File {
-                path: content.path.clone(),
-                content: contents.add(&content.bytes),
-                mode: content.mode,
-            };
-            files.iter().map(file).collect()
-        };
         let mut mount = Mount { path: target.clone(), read_only: *read_only, ..Mount::default() };
         if let Source::File(..) | Source::PackedFile(..) = source {
             mount.sub_path = Some(SINGLE_FILE.to_owned());
@@ -225,7 +220,7 @@ impl Volumes {
                 let from = match start {
                     Start::Empty | Start::Missing => None,
                     Start::Image => Some(SeedSource::Image),
-                    Start::Files(first) => Some(SeedSource::Files(files(first))),
+                    Start::Files(first) => Some(SeedSource::Files(bundled(first, &mount, contents))),
                     Start::Packed(reference) => {
                         if let Some(large) = field.cx.sent.borrow_mut().large_mounts.get_mut(reference) {
                             large.volume_size = Some(size.unwrap_or(COMPOSE_VOLUME));
@@ -245,9 +240,11 @@ impl Volumes {
             }
             Source::Folder(_, all) => {
                 mount.read_only = true;
-                VolumeSource::Files { files: files(all) }
+                VolumeSource::Files { files: bundled(all, &mount, contents) }
             }
-            Source::File(_, file) => VolumeSource::Files { files: files(std::slice::from_ref(file)) },
+            Source::File(_, file) => {
+                VolumeSource::Files { files: bundled(std::slice::from_ref(file), &mount, contents) }
+            }
             Source::PackedFile(Some(_), reference) => {
                 VolumeSource::Files { files: vec![self.copy_of(reference, &mount.volume)] }
             }
@@ -275,6 +272,19 @@ impl Volumes {
         pod.seeds = self.seeds;
         self.identities
     }
+}
+
+/// Adds the contents and times of a mount's files to the bundle, and returns the files for the pod.
+fn bundled(files: &[Content], mount: &Mount, contents: &mut Contents) -> Vec<File> {
+    let mut added = Vec::new();
+    for Content { path, bytes, mode, modified } in files {
+        let file = File { path: path.clone(), content: contents.add(bytes), mode: *mode };
+        if let Some(time) = modified {
+            contents.add_time(mount, &file, *time);
+        }
+        added.push(file);
+    }
+    added
 }
 
 /// Returns whether a service gets a file that names Docker's name server.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use rear_proto::pod::{Bundle, Value};
+use rear_proto::pod::{Bundle, File, Mount, Value};
 
 use crate::{decode::decode, kinds::Kind, objects::Object, report::At};
 
@@ -109,6 +109,7 @@ fn join(bytes: Option<Data>, texts: Option<BTreeMap<String, String>>) -> Data {
 pub struct Contents {
     values: Vec<Vec<u8>>,
     numbers: BTreeMap<Vec<u8>, u32>,
+    times: BTreeMap<(u32, String), u64>,
 }
 
 impl Contents {
@@ -129,8 +130,20 @@ impl Contents {
         number
     }
 
+    /// Records when a mounted file was last modified, in nanoseconds since 1970.
+    pub fn add_time(&mut self, mount: &Mount, file: &File, time: u64) {
+        if let Value::Bundled(number) = file.content {
+            self.times.insert((number, mount.path_of(file)), time);
+        }
+    }
+
     /// Returns the bundle, encoded; `None` if the pod needs none.
     pub fn encode(self, random: impl FnOnce() -> [u8; 32]) -> Option<Vec<u8>> {
-        (!self.values.is_empty()).then(|| Bundle::new(random(), self.values).encode())
+        if self.values.is_empty() {
+            return None;
+        }
+        let mut bundle = Bundle::new(random(), self.values);
+        bundle.times = self.times;
+        Some(bundle.encode())
     }
 }

@@ -1,5 +1,7 @@
 //! Bundles: the values that pods refer to by number.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::refusal::{Code, Refusal};
@@ -13,6 +15,10 @@ pub struct Bundle {
     random: [u8; 32],
     /// The values.
     pub values: Vec<serde_bytes::ByteBuf>,
+    /// When mounted files were last modified, in nanoseconds since 1970, by their values and their [paths in a
+    /// container](super::Mount::path_of). They aren't in the pod, since touching a file must not replace a container.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub times: BTreeMap<(u32, String), u64>,
 }
 
 impl std::fmt::Debug for Bundle {
@@ -29,7 +35,8 @@ pub const MAX_BUNDLE: usize = 8 << 20;
 impl Bundle {
     /// Creates a bundle; `random` must be secret random bytes.
     pub fn new(random: [u8; 32], values: impl IntoIterator<Item = Vec<u8>>) -> Self {
-        Self { random, values: values.into_iter().map(serde_bytes::ByteBuf::from).collect() }
+        let values = values.into_iter().map(serde_bytes::ByteBuf::from).collect();
+        Self { random, values, times: BTreeMap::new() }
     }
 
     /// Returns whether these bytes are meant to be a bundle.
@@ -53,7 +60,12 @@ impl Bundle {
         }
         let malformed = || Refusal::new(Code::Malformed, "the data is not a valid bundle of ConfigMaps and Secrets");
         let body = bytes.strip_prefix(BUNDLE_MAGIC).ok_or_else(malformed)?;
-        crate::wire::codec::decode(body).map_err(|_| malformed())
+        crate::wire::codec::decode_fields(body).map_err(|_| malformed())
+    }
+
+    /// Returns whether a newer bundle has the same values for the same files. Their times may differ or be missing here.
+    pub fn is_equivalent_to(&self, newer: &Self) -> bool {
+        self.values == newer.values && (self.times.is_empty() || self.times.keys().eq(newer.times.keys()))
     }
 
     /// Returns a value by its number.

@@ -25,7 +25,7 @@ mod tcp_table;
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::{self, Write as _};
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _, chown};
@@ -279,16 +279,16 @@ fn prepare(Preparation { volume, group, files }: Preparation) -> io::Result<()> 
     };
     // New files of a volume with a group belong to the group, too.
     owned(&root, if files.is_empty() { 0o777 } else { 0o755 }, 0o2000)?;
-    for (path, content, mode) in files {
-        let path = root.join(path);
+    for file in files {
+        let path = root.join(&file.path);
         let folders: Vec<_> = path.ancestors().skip(1).take_while(|folder| *folder != root).collect();
         for folder in folders.into_iter().rev().filter(|folder| !folder.exists()) {
             fs::create_dir(folder)?;
             owned(folder, 0o755, 0)?;
         }
         let _ = fs::remove_file(&path);
-        fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?.write_all(&content)?;
-        owned(&path, mode & 0o777, 0o040)?;
+        file.write_to(&fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?)?;
+        owned(&path, file.mode & 0o777, 0o040)?;
     }
     Ok(())
 }

@@ -21,10 +21,10 @@ use std::path::{Path, PathBuf};
 use bollard::errors::Error;
 use bollard::models::{SystemInfo, VolumeCreateRequest};
 use driver::library::Folders;
-use driver::pod::{PodSpec, content, memory_of};
+use driver::pod::{PodSpec, content, memory_of, modified};
 use kernel::Quantity;
 use pod_files::keys::{file_key, image_key};
-use pod_files::merge::Files;
+use pod_files::merge::{Files, InlineFile};
 use pod_files::user;
 use rear_proto::library::Reference;
 use rear_proto::pod::{Container, File, Mount, Pod, SeedSource, Volume, VolumeSource};
@@ -247,7 +247,7 @@ impl Volumes {
     ) -> Result<usize, String> {
         let seed = |files| {
             let user = user(container).unwrap_or_else(|| image.user.clone());
-            let files = if original.is_some() { Vec::new() } else { self.read(spec, files)? };
+            let files = if original.is_some() { Vec::new() } else { self.read(spec, &volume.name, files)? };
             Ok::<_, String>(Some(PlannedSeed { user, image: image.id.clone(), files, original: original.cloned() }))
         };
         let (place, files) = match &volume.source {
@@ -259,7 +259,9 @@ impl Volumes {
             }
             VolumeSource::Kept { .. } => (Storage::Kept, Vec::new()),
             VolumeSource::Library { reference } => return Err(format!("{reference} is not on this machine")),
-            VolumeSource::Files { files } => (Storage::Memory { bytes: FILES_BYTES }, self.read(spec, files)?),
+            VolumeSource::Files { files } => {
+                (Storage::Memory { bytes: FILES_BYTES }, self.read(spec, &volume.name, files)?)
+            }
         };
         let number = self.0.len();
         let preparation = Some(Preparation { volume: number, group: spec.pod.fs_group, files });
@@ -274,11 +276,11 @@ impl Volumes {
         Ok(number)
     }
 
-    /// Returns the paths, contents and permissions of files, within the limit for all volumes.
-    fn read(&self, spec: &PodSpec, files: &[File]) -> Result<Files, String> {
+    /// Reads the files of a volume, within the limit for all volumes.
+    fn read(&self, spec: &PodSpec, volume: &str, files: &[File]) -> Result<Files, String> {
         let prepared = self.0.iter().flat_map(|volume| &volume.preparation).flat_map(|preparation| &preparation.files);
         let seeds = self.0.iter().flat_map(|volume| &volume.seed).flat_map(|seed| &seed.files);
-        let mut bytes: usize = prepared.chain(seeds).map(|(_, content, _)| content.len()).sum();
+        let mut bytes: usize = prepared.chain(seeds).map(|file| file.bytes.len()).sum();
         let mut read = Vec::new();
         for file in files {
             let content = content(spec, &file.content)?;
@@ -286,7 +288,8 @@ impl Volumes {
             if bytes as u64 > FILES_BYTES {
                 return Err(format!("the pod's files exceed {}", Quantity::bytes(FILES_BYTES)));
             }
-            read.push((file.path.clone(), content, file.mode));
+            let modified = modified(spec, volume, file);
+            read.push(InlineFile { path: file.path.clone(), bytes: content, mode: file.mode, modified });
         }
         Ok(read)
     }

@@ -9,4 +9,4 @@ pub mod search_path;
 pub use self::config::{HealthCheck, ImageConfig};
 pub use self::logins::{Login, logins};
 pub use self::manifest::Manifest;
-pub use self::registry::{DEFAULT_REGISTRY, full_name, registry_of};
+pub use self::registry::{DEFAULT_REGISTRY, full_name, is_same_image, registry_of};

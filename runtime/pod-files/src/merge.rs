@@ -9,8 +9,9 @@ mod submitted;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use durable::atomic;
 use kernel::Digest;
@@ -28,10 +29,26 @@ pub const FETCHED: &str = ".tombolo-fetched";
 /// The most files that a warning names.
 const MAX_NAMED: usize = 5;
 
-/// Paths, contents and permissions.
-pub type Files = Vec<(String, Vec<u8>, u32)>;
+pub type Files = Vec<InlineFile>;
 /// The digests and permissions of submitted files, by their paths.
 pub type Record = BTreeMap<String, (Digest, u32)>;
+
+/// A file that came with its pod.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InlineFile {
+    pub path: String,
+    pub bytes: Vec<u8>,
+    pub mode: u32,
+    pub modified: Option<SystemTime>,
+}
+
+impl InlineFile {
+    /// Writes the content and the time to a new file.
+    pub fn write_to(&self, mut file: &fs::File) -> io::Result<()> {
+        file.write_all(&self.bytes)?;
+        self.modified.map_or(Ok(()), |time| file.set_modified(time))
+    }
+}
 
 /// The submitted files of a volume, for the program that mounts it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +97,7 @@ pub fn is_reserved(path: &Path) -> bool {
 }
 
 pub fn record_of(files: &Files) -> Record {
-    files.iter().map(|(path, content, mode)| (path.clone(), (Digest::of(content), *mode))).collect()
+    files.iter().map(|file| (file.path.clone(), (Digest::of(&file.bytes), file.mode))).collect()
 }
 
 /// Returns whether a volume differs from its submitted files. A large file always counts as changed, since this is asked often.

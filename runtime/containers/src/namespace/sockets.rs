@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use driver::clock::now;
 use driver::fair::{FairPermit, FairSemaphore};
-use pod_files::merge::Seed;
+use pod_files::merge::{Files, Seed};
 use rear_proto::wire::codec;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
@@ -133,8 +133,8 @@ pub(crate) struct Preparation {
     pub(crate) volume: usize,
     /// Group that owns the volume and its files.
     pub(crate) group: Option<u32>,
-    /// Files with their permissions; without any, containers may write to the volume.
-    pub(crate) files: Vec<(String, Vec<u8>, u32)>,
+    /// Without any files, containers may write to the volume.
+    pub(crate) files: Files,
 }
 
 /// The response of the program.

@@ -241,7 +241,7 @@ impl Planner<'_> {
     async fn registry_image(&self, container: &Container, secrets: &[Vec<u8>]) -> Result<Image, Ended> {
         let Workload { spec, engine, logs, .. } = self.workload;
         let reference = &container.image;
-        let pull = match (spec.local_images.contains(reference), container.always_pull) {
+        let pull = match (spec.is_local_image(reference), container.always_pull) {
             (true, _) => Pull::IfMissing,
             (false, true) => Pull::Always,
             (false, false) => spec.pull,

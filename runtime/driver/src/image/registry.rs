@@ -22,6 +22,18 @@ pub fn full_name(image: &str) -> String {
     }
 }
 
+/// Returns whether two references name the same image, as `nginx` and `docker.io/library/nginx:latest` do.
+pub fn is_same_image(one: &str, other: &str) -> bool {
+    canonical(one) == canonical(other)
+}
+
+fn canonical(image: &str) -> String {
+    let on_hub = image.strip_prefix("docker.io/").filter(|name| !name.contains('/'));
+    let name = full_name(on_hub.unwrap_or(image));
+    let has_version = name.rsplit('/').next().is_some_and(|last| last.contains(':'));
+    if has_version { name } else { format!("{name}:latest") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -30,6 +42,18 @@ mod tests {
     fn short_names_are_those_of_docker_hub() {
         let names = ["nginx:1", "grafana/loki", "lan:5000/web"].map(full_name);
         assert_eq!(names, ["docker.io/library/nginx:1", "docker.io/grafana/loki", "lan:5000/web"]);
+    }
+
+    #[test]
+    fn spellings_of_one_image_are_the_same() {
+        for spelling in ["x:latest", "library/x", "docker.io/x", "docker.io/library/x:latest"] {
+            assert!(is_same_image("x", spelling), "{spelling}");
+        }
+        assert!(is_same_image("lan:5000/x", "lan:5000/x:latest"));
+        for other in ["x:1", "x@sha256:00", "a/x", "lan:5000/x"] {
+            assert!(!is_same_image("x", other), "{other}");
+        }
+        assert!(!is_same_image("docker.io/lan.test/x", "lan.test/x"));
     }
 
     #[test]

@@ -85,7 +85,7 @@ pub(super) fn container(
         ("cpu".to_owned(), Quantity(format!("{}m", limits.cpu_millis))),
         ("memory".to_owned(), quantity(limits.memory_bytes)),
     ]);
-    let always = container.always_pull || (spec.pull == Pull::Always && !spec.local_images.contains(&container.image));
+    let always = container.always_pull || (spec.pull == Pull::Always && !spec.is_local_image(&container.image));
     let list = |texts: &[String]| Some(texts.to_vec()).filter(|texts| !texts.is_empty());
     let of_image = || image.and_then(|image| image.check.as_ref()).filter(|_| container.image_check).map(literal_probe);
     let mut made = ContainerObject {
@@ -145,8 +145,8 @@ fn add_gpu_libraries(env: &mut Vec<EnvVar>, image: &ImageConfig) {
 }
 
 /// CRI-O refuses short names. But the machines may know an image that was loaded into them under no other name.
-fn image_name(spec: &PodSpec, image: &String) -> String {
-    if Reference::is_one(image) || spec.local_images.contains(image) { image.clone() } else { full_name(image) }
+fn image_name(spec: &PodSpec, image: &str) -> String {
+    if Reference::is_one(image) || spec.is_local_image(image) { image.to_owned() } else { full_name(image) }
 }
 
 /// Returns a probe whose command refers to no variables of the pod.

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use driver::pod::{PodSpec, content};
+use driver::pod::{PodSpec, content, modified};
 use k8s_openapi::api::core::v1::{
     Container, EnvVar, Pod, PodSpec as PodObjectSpec, ProjectedVolumeSource, ResourceRequirements, SecretProjection,
     Volume, VolumeMount, VolumeProjection,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use pod_files::merge::Files;
+use pod_files::merge::{Files, InlineFile};
 use pod_files::user;
 use rear_proto::pod::{Container as Asked, File, SeedSource, VolumeSource};
 use rear_proto::wire::codec;
@@ -59,7 +59,7 @@ pub(crate) fn add(
                 continue;
             };
             let key = volume.name.clone();
-            let action = Action::Write(read(spec, files)?);
+            let action = Action::Write(read(spec, &volume.name, files)?);
             work.push((key.clone(), Step { key, folder: String::new(), record: None, action }));
         }
         for (source, step) in work {
@@ -123,7 +123,7 @@ fn action(
             let original = format!("{}/{original}", library_files::FOLDER);
             return Ok(Action::MergeFolder { user, original, mount, is_single_file });
         }
-        Ok::<_, String>(Action::Merge { user, files: read(spec, files)?, mount, is_single_file })
+        Ok::<_, String>(Action::Merge { user, files: read(spec, name, files)?, mount, is_single_file })
     };
     let seed = match &volume.origin {
         Origin::Declared(name) => spec.pod.seed(name),
@@ -142,8 +142,12 @@ fn action(
     })
 }
 
-fn read(spec: &PodSpec, files: &[File]) -> Result<Files, String> {
-    files.iter().map(|file| Ok((file.path.clone(), content(spec, &file.content)?, file.mode))).collect()
+fn read(spec: &PodSpec, volume: &str, files: &[File]) -> Result<Files, String> {
+    let inline = |file: &File| {
+        let bytes = content(spec, &file.content)?;
+        Ok(InlineFile { path: file.path.clone(), bytes, mode: file.mode, modified: modified(spec, volume, file) })
+    };
+    files.iter().map(inline).collect()
 }
 
 /// Returns an init container with the image of another. It runs alone, so it may use all resources of the pod.

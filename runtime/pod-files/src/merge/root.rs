@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
-use std::io::{self, BufReader, Write as _};
+use std::io::{self, BufReader};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::submitted::{Content, digest_of_link};
-use super::{RECORD, Record};
+use super::{InlineFile, RECORD, Record};
 use crate::Owner;
 
 /// The folder with the staged files, which are named by their numbers.
@@ -71,7 +71,9 @@ impl Root {
     }
 
     pub(super) fn write_record(&mut self, record: &Record, owner: Owner) -> io::Result<()> {
-        self.stage(RECORD, &Content::Bytes(serde_json::to_vec(record)?), owner, 0o644)?;
+        let mode = 0o644;
+        let file = InlineFile { path: RECORD.to_owned(), bytes: serde_json::to_vec(record)?, mode, modified: None };
+        self.stage(RECORD, &Content::Inline(file), owner, mode)?;
         self.commit()
     }
 
@@ -130,9 +132,9 @@ impl Root {
                 let flags = AtFlags::SYMLINK_NOFOLLOW;
                 return Ok(chownat(&staging, &name, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)), flags)?);
             }
-            Content::Bytes(bytes) => {
-                let mut file = open(&staging, &name, flags)?;
-                file.write_all(bytes)?;
+            Content::Inline(inline) => {
+                let file = open(&staging, &name, flags)?;
+                inline.write_to(&file)?;
                 file
             }
             Content::File(original) => {

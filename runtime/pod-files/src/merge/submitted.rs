@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use kernel::Digest;
 
-use super::{Files, Record};
+use super::{Files, InlineFile, Record};
 
 /// The mode of links, which have no permissions of their own.
 const LINK_MODE: u32 = 0o777;
@@ -28,7 +28,7 @@ pub(super) struct SubmittedFile {
 }
 
 pub(super) enum Content {
-    Bytes(Vec<u8>),
+    Inline(InlineFile),
     /// That of the file at this path.
     File(PathBuf),
     /// A symbolic link with this target.
@@ -38,7 +38,7 @@ pub(super) enum Content {
 impl Content {
     pub(super) fn bytes(&self) -> io::Result<Vec<u8>> {
         match self {
-            Self::Bytes(bytes) => Ok(bytes.clone()),
+            Self::Inline(file) => Ok(file.bytes.clone()),
             Self::File(path) => fs::read(path),
             Self::Link(_) => Ok(Vec::new()),
         }
@@ -48,9 +48,13 @@ impl Content {
 impl Submitted {
     pub(super) fn of_files(files: Files) -> Self {
         let mut submitted = Self::default();
-        for (path, bytes, mode) in files {
-            let digest = Digest::of(&bytes);
-            submitted.files.push(SubmittedFile { path, content: Content::Bytes(bytes), digest, mode });
+        for file in files {
+            submitted.files.push(SubmittedFile {
+                path: file.path.clone(),
+                digest: Digest::of(&file.bytes),
+                mode: file.mode,
+                content: Content::Inline(file),
+            });
         }
         submitted
     }

@@ -8,7 +8,13 @@ use super::*;
 
 fn seed(root: &Path, files: &[(&str, &str)]) -> Seed {
     let own = fs::metadata(root).unwrap();
-    let files = files.iter().map(|(path, text)| ((*path).to_owned(), text.as_bytes().to_vec(), 0o4640)).collect();
+    let inline = |(path, text): &(&str, &str)| InlineFile {
+        path: (*path).to_owned(),
+        bytes: text.as_bytes().to_vec(),
+        mode: 0o4640,
+        modified: None,
+    };
+    let files = files.iter().map(inline).collect();
     Seed { volume: 0, owner: Owner(own.uid(), own.gid()), files, original: None, record: None, earlier: Record::new() }
 }
 
@@ -57,7 +63,7 @@ fn edit_keeps_the_permissions_that_a_container_has_set() {
     submit(root.path(), &[("a", "2")]);
     assert_eq!(mode(), 0o600);
     let mut executable = seed(root.path(), &[("a", "2")]);
-    executable.files[0].2 = 0o755;
+    executable.files[0].mode = 0o755;
     executable.merge(root.path()).unwrap();
     assert_eq!(mode(), 0o755);
 }
@@ -147,4 +153,14 @@ fn record_moves_out_of_the_reach_of_containers() {
     fs::remove_file(root.join("changed")).unwrap();
     assert!(merge(&files).is_empty());
     assert!(names().is_empty());
+}
+
+#[test]
+fn inline_file_keeps_its_time() {
+    let root = tempfile::tempdir().unwrap();
+    let time = SystemTime::UNIX_EPOCH + std::time::Duration::new(1_000_000, 5);
+    let mut seed = seed(root.path(), &[("a/b", "1")]);
+    seed.files[0].modified = Some(time);
+    seed.merge(root.path()).unwrap();
+    assert_eq!(fs::metadata(root.path().join("a/b")).unwrap().modified().unwrap(), time);
 }

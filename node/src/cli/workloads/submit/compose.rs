@@ -5,6 +5,7 @@ use std::{
     fs, io,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
+    time::SystemTime,
 };
 
 use anyhow::bail;
@@ -253,6 +254,10 @@ impl Machine for Local<'_> {
 
     fn has_come_home(&self, path: &Path) -> bool {
         fetch::has_come_home(path)
+    }
+
+    fn modified(&self, file: &Path) -> Option<SystemTime> {
+        fs::metadata(file).ok()?.modified().ok()
     }
 
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {

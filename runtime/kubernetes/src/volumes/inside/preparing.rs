@@ -82,11 +82,11 @@ impl Action {
             }
             Self::CopyFromImage(_) => {}
             Self::Write(files) => {
-                for (path, content, mode) in files {
-                    let path = folder.join(path);
+                for file in files {
+                    let path = folder.join(&file.path);
                     path.parent().map_or(Ok(()), fs::create_dir_all)?;
-                    fs::write(&path, content)?;
-                    fs::set_permissions(path, Permissions::from_mode(mode & 0o777))?;
+                    file.write_to(&File::create(&path)?)?;
+                    fs::set_permissions(path, Permissions::from_mode(file.mode & 0o777))?;
                 }
             }
             Self::Merge { user, files, mount, is_single_file } => {
@@ -162,7 +162,8 @@ mod tests {
         let volume = claim.path().join("volume");
         let start = || {
             let user = format!("{}:{}", own.uid(), own.gid());
-            let files = vec![("a".to_owned(), Vec::new(), 0o644)];
+            let files =
+                vec![merge::InlineFile { path: "a".to_owned(), bytes: Vec::new(), mode: 0o644, modified: None }];
             let merge = Action::Merge { user, files, mount: Default::default(), is_single_file: false };
             merge.apply(&volume, Some(claim.path().join("volume.record")))
         };
@@ -182,7 +183,8 @@ mod tests {
         let submit = |text: &str| {
             let user = format!("{}:{}", own.uid(), own.gid());
             let mount = ("web".to_owned(), "/srv".to_owned());
-            let files = vec![("a".to_owned(), text.into(), 0o644)];
+            let files =
+                vec![merge::InlineFile { path: "a".to_owned(), bytes: text.into(), mode: 0o644, modified: None }];
             Action::Merge { user, files, mount, is_single_file: false }.apply(volume.path(), None)
         };
         assert_eq!(submit("1").await.unwrap(), None);
