@@ -245,6 +245,8 @@ pub(crate) fn object(pod: &Pod, mut spec: PodSpec, host: &str) -> Value {
         topology_spread_constraints: None,
         scheduler_name: None,
         priority_class_name: None,
+        // The virtual node applies them to the pod's status.
+        readiness_gates: None,
         ..spec
     };
     json!({

@@ -4,8 +4,8 @@ use intent::{Component, Image, Intent, InvalidIntent, MAX_WORKLOADS};
 use kernel::Digest;
 
 use crate::{
-    Project, aliases, field::Field, gpus, groups, images, kinds, networks, order, ports, service::Service, settings,
-    volumes, workload,
+    Project, aliases, field::Field, gpus, groups, images, keys, kinds, networks, order, ports, service::Service,
+    settings, volumes, workload,
 };
 use rear_proto::workload::Restart;
 
@@ -29,6 +29,7 @@ pub(crate) fn read(
         top.refuse(format!("{count} services exceed the limit of {MAX_WORKLOADS}: split them into several workloads"));
         return None;
     }
+    keys::check_shared_memory(&chosen);
     let mut services: Vec<_> = chosen.into_iter().map(|(name, field)| Service::read(name, field, top)).collect();
     let builds = images::resolve(&mut services, top, name.as_deref().unwrap_or("app"), project.building);
     order::resolve(&mut services, top, &project.without);

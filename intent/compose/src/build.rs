@@ -12,7 +12,7 @@ use crate::{amounts, field::Field, keys, machine::plain, tree::Value};
 
 const READ: &str = "additional_contexts args context dockerfile dockerfile_inline extra_hosts labels network no_cache platforms \
     pull secrets shm_size ssh tags target";
-const NOTED: &str = "cache_from cache_to isolation no_cache_filter provenance sbom ulimits";
+const NOTED: &str = "cache_from cache_to isolation provenance sbom ulimits";
 const REFUSED: &str = "entitlements privileged";
 const URLS: [&str; 6] = ["https://", "http://", "git://", "ssh://", "git@", "github.com/"];
 
@@ -169,9 +169,11 @@ pub(crate) fn check_sources(field: &Field<'_>) -> Result<(), String> {
 }
 
 fn check_keys(field: &Field<'_>) {
-    field.check_keys(&[READ, NOTED, REFUSED].join(" "));
+    field.check_keys(&[READ, NOTED, REFUSED, "no_cache_filter"].join(" "));
     let present = |keys: &'static str| keys.split(' ').filter_map(|key| field.get(key)).filter(keys::has_effect);
     present(NOTED).for_each(|field| field.note("left out: the build uses your engine's default"));
+    present("no_cache_filter")
+        .for_each(|field| field.refuse("single stages can't be built without the cache: use 'no_cache: true' instead"));
     present(REFUSED).for_each(|field| {
         field.refuse("privileged builds aren't supported: build the image yourself, and replace 'build' with 'image'")
     });

@@ -13,6 +13,8 @@ use crate::{field::Field, keys, tree::Value, variables::Filled};
 const VENDORS: [Vendor; 3] = [Vendor::Nvidia, Vendor::Amd, Vendor::Intel];
 /// The OCI runtimes that add GPUs, each with the variable that selects them.
 const RUNTIMES: [(Vendor, &str); 2] = [(Vendor::Nvidia, VISIBLE_DEVICES), (Vendor::Amd, "AMD_VISIBLE_DEVICES")];
+/// A file that asks for all GPUs leaves their number to the machine, as one without `cpus` does for cores.
+const ONE_GPU: &str = "the service runs as on a machine with one GPU: for more, use 'gpus' with a 'count'";
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Request {
@@ -46,7 +48,7 @@ pub(crate) fn read(name: &str, service: &Field<'_>, environment: &BTreeMap<Strin
     request.unwrap_or_default()
 }
 
-/// Restricts an application to the vendor that its services ask for, unless the user has set conditions on GPUs.
+/// Restricts an application to the vendor that its services ask for, unless the user has chosen one.
 pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>, place: &mut Constraints) {
     let vendors = Vec::from_iter(requests.filter_map(|request| request.vendor).collect::<BTreeSet<_>>());
     let test = match vendors[..] {
@@ -59,13 +61,8 @@ pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>,
                 .refuse("the services need GPUs from different vendors: submit the services as separate workloads");
         }
     };
-    if place.gpu.is_empty() {
+    if !place.gpu.0.iter().any(|filter| matches!(filter, GpuFilter::Vendor(_))) {
         place.gpu.0.push(GpuFilter::Vendor(test));
-    } else if !place.gpu.0.iter().any(|filter| matches!(filter, GpuFilter::Vendor(_))) {
-        top.note(
-            "'where' in 'x-tombolo' accepts GPUs from any vendor: restrict 'where' to the vendor that the services \
-             need",
-        );
     }
 }
 
@@ -74,9 +71,8 @@ fn reserved(service: &Field<'_>) -> Option<Request> {
     let listed =
         |key| service.at(&["deploy", "resources", "reservations", key]).map_or(Vec::new(), |field| field.items());
     let vendor = |entry: &Field<'_>| match entry.word("driver")? {
-        "nvidia" => Some(Vendor::Nvidia),
         "cdi" => device(entry.list("device_ids").first()?.text()?)?.vendor,
-        _ => None,
+        driver => VENDORS.into_iter().find(|vendor| vendor.name() == driver),
     };
     let mut entries = listed("devices");
     entries.retain(|entry| {
@@ -90,6 +86,11 @@ fn reserved(service: &Field<'_>) -> Option<Request> {
     match service.get("gpus") {
         Some(all) if matches!(all.item.value, Value::Text(_)) => entries.push(all),
         Some(_) | None => entries.extend(service.list("gpus")),
+    }
+    for entry in &entries {
+        if entry.word("driver").is_some() && vendor(entry).is_none() {
+            entry.refuse("GPUs of this vendor can't be selected: use the driver nvidia, amd or intel");
+        }
     }
     if entries.is_empty() {
         // Swarm's form.
@@ -108,7 +109,7 @@ fn count(entry: &Field<'_>) -> Option<u32> {
         Some(count) => count.number(),
         None if ids > 0 => u32::try_from(ids).ok(),
         None => {
-            entry.note("the service gets one GPU: set 'count' to request more");
+            entry.note(ONE_GPU);
             Some(1)
         }
     }
@@ -164,7 +165,7 @@ fn of_runtime(service: &Field<'_>, environment: &BTreeMap<String, Filled>) -> Op
     // CUDA images set the variable themselves.
     let selected = environment.get(variable).map_or("all", |value| value.text.trim());
     if selected == "all" {
-        service.get("runtime")?.note("this asks for one GPU: use 'gpus' with a 'count' to request more");
+        service.get("runtime")?.note(ONE_GPU);
     }
     let count = selected.split_terminator(',').count() as u64;
     (!selects_none(selected)).then_some(Request { count, vendor: Some(vendor) })

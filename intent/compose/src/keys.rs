@@ -1,6 +1,6 @@
 //! The keys of a service that have no effect here: refuses those that an application needs, and notes the others.
 
-use core::net::Ipv4Addr;
+use core::net::IpAddr;
 
 use crate::{field::Field, tree::Value};
 
@@ -10,12 +10,13 @@ const READ: &str = "build cap_add cap_drop command configs container_name cpus d
     ports pre_stop profiles pull_policy read_only restart runtime scale secrets shm_size stdin_open stop_grace_period stop_signal tmpfs \
     tty ulimits user volumes working_dir";
 /// The keys whose values decide, below.
-const CHECKED: &str = "dns dns_search extra_hosts ipc labels network_mode pid privileged security_opt volumes_from";
+const CHECKED: &str =
+    "cgroup dns dns_search extra_hosts ipc labels network_mode pid privileged security_opt volumes_from";
 /// The keys that only matter to the tools of one's own machine.
 const IGNORED: &str = "annotations attach develop isolation label_file logging pull_refresh_after";
 
-const NOTED: [(&str, &str); 4] = [
-    ("pids_limit storage_opt userns_mode cgroup", "the provider controls this setting"),
+/// The keys that only affect a program's speed or its share of the machine.
+const NOTED: [(&str, &str); 3] = [
     ("dns_opt", "the provider sets up the network"),
     (
         "blkio_config cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset",
@@ -24,7 +25,10 @@ const NOTED: [(&str, &str); 4] = [
     ("mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "use 'mem_limit' to set the limit"),
 ];
 
-const REFUSED: [(&str, &str); 8] = [
+const REFUSED: [(&str, &str); 11] = [
+    ("userns_mode", "the provider chooses how user ids are mapped"),
+    ("pids_limit", "the provider limits the number of processes"),
+    ("storage_opt", "only 'disk' in 'x-tombolo' limits the files outside volumes"),
     ("sysctls", "containers cannot change kernel settings"),
     ("domainname mac_address uts", "the provider sets up the network"),
     ("credential_spec", "Windows accounts aren't supported"),
@@ -51,6 +55,9 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
     if let Some(field) = service.get("pid").filter(has_effect) {
         refuse(name, &field, "containers cannot see other processes");
     }
+    if let Some(field) = service.get("cgroup").filter(|_| service.word("cgroup") == Some("host")) {
+        refuse(name, &field, "containers cannot see the host's control groups");
+    }
     match service.get("ipc").zip(service.word("ipc")) {
         None | Some((_, "private" | "shareable")) => {}
         Some((field, "host")) => {
@@ -69,12 +76,11 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
     for option in service.list("security_opt") {
         match option.text().map(|text| text.split_once([':', '=']).unwrap_or((text, ""))) {
             None | Some(("no-new-privileges", _)) => {}
-            Some(("seccomp" | "apparmor", profile))
-                if !matches!(profile, "unconfined" | "builtin" | "docker-default") =>
-            {
-                refuse(name, &option, "containers cannot have their own security profile");
+            // SELinux labels decide on access to the host's files, of which containers get copies.
+            Some(("label", _) | ("seccomp" | "apparmor", "builtin" | "docker-default")) => {
+                option.note("left out: the provider chooses the security profile");
             }
-            Some(_) => option.note("left out: the provider chooses the security profile"),
+            Some(_) => refuse(name, &option, "containers cannot have their own security profile, or run without one"),
         }
     }
     if let Some(labels) =
@@ -89,6 +95,16 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
         deploy
             .get("placement")
             .inspect(|field| field.note("left out: use 'where' in 'x-tombolo' to control placement"));
+    }
+}
+
+/// Refuses services that would share the host's memory with each other.
+pub(crate) fn check_shared_memory(services: &[(&str, Field<'_>)]) {
+    let sharing = services.iter().filter(|(_, service)| service.word("ipc") == Some("host"));
+    for (name, service) in sharing.skip(1) {
+        if let Some(field) = service.get("ipc") {
+            refuse(name, &field, "services cannot share memory with each other, and each has its own /dev/shm");
+        }
     }
 }
 
@@ -109,13 +125,10 @@ pub(crate) fn has_effect(field: &Field<'_>) -> bool {
 fn check_network(name: &str, service: &Field<'_>) {
     if let Some((field, mode)) = service.get("network_mode").zip(service.word("network_mode")) {
         match mode {
-            "host" if service.list("ports").is_empty() => field.refuse(format!(
-                "containers cannot use the host's network: list the service's ports under 'ports', or add \
-                 '--without {name}'"
+            "host" => field.refuse(format!(
+                "containers cannot use the host's network: remove this key, list the service's ports under 'ports', and \
+                 reach other services by name instead of localhost, or add '--without {name}'"
             )),
-            "host" => field.note(
-                "left out: the service has its own network, and can be reached on the ports listed under 'ports'",
-            ),
             _ if mode.starts_with("container:") => {
                 refuse(name, &field, "a service cannot join the network of a container outside the workload")
             }
@@ -130,7 +143,7 @@ fn check_network(name: &str, service: &Field<'_>) {
         }
     }
     for server in values(service, "dns") {
-        if server.text().and_then(|text| text.parse().ok()).as_ref().is_some_and(Ipv4Addr::is_private) {
+        if server.text().and_then(|text| text.parse().ok()).is_some_and(is_private) {
             refuse(name, &server, "containers cannot use a private name server");
         } else {
             server.note("left out: the provider resolves the names of internet hosts");
@@ -138,6 +151,15 @@ fn check_network(name: &str, service: &Field<'_>) {
     }
     for domain in values(service, "dns_search").iter().filter(|domain| domain.text() != Some(".")) {
         domain.refuse("search domains aren't supported: remove this entry, and use full host names");
+    }
+}
+
+fn is_private(address: IpAddr) -> bool {
+    match address {
+        // VPNs use 100.64.0.0/10.
+        IpAddr::V4(address) if matches!(address.octets(), [100, 64..128, ..]) => true,
+        IpAddr::V4(address) => address.is_private() || address.is_loopback() || address.is_link_local(),
+        IpAddr::V6(address) => address.is_unique_local() || address.is_loopback() || address.is_unicast_link_local(),
     }
 }
 

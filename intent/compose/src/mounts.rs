@@ -200,20 +200,14 @@ fn volume(
     declared.check_variables();
     declared.check_keys("driver driver_opts external labels name");
     declared.get("x-tombolo").inspect(|settings| settings.check_keys("size"));
-    check_is_new(source, target, &declared);
-    if let Some(name) = declared.get("name") {
-        name.note(format!(
-            "ignored: within this workload, the volume is identified by its key '{source}' under 'volumes'; don't \
-             rename that key, because the volume's data is stored under it"
-        ));
-    }
+    check_is_new(source, target, &declared, top);
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));
     let store = Store::Named(source.to_owned(), folder.map(str::to_owned));
     Some(Source::Kept { store, size: settings::size(&[&declared, field, service, top]), start })
 }
 
 /// Refuses a volume whose files are somewhere else, since it would start empty.
-fn check_is_new(name: &str, target: &str, declared: &Field<'_>) {
+fn check_is_new(name: &str, target: &str, declared: &Field<'_>, top: &Field<'_>) {
     let import = format!(
         "submit with `entrypoint: [sh, -c, 'sleep infinity']` in the services that mount it, run `tombolo stop APP` and \
          `tombolo volume import APP/{name} FOLDER_OR_TAR --replace`, and submit again without that entrypoint"
@@ -223,6 +217,14 @@ fn check_is_new(name: &str, target: &str, declared: &Field<'_>) {
             "providers can't use an existing volume, so it would start empty: remove '{key}'. To bring its data, {import}"
         ));
     };
+    // `docker compose config` writes out the name that a volume has anyway.
+    let default_name = top.word("name").map(|project| format!("{project}_{name}"));
+    if declared.word("name").is_some_and(|own| Some(own) != default_name.as_deref()) {
+        declared.refuse(format!(
+            "a volume belongs to one workload, so it would start empty even if one with this name exists: remove 'name', \
+             and keep the key '{name}'. Services that share the volume must be in one project. To bring its data, {import}"
+        ));
+    }
     let options = declared.get("driver_opts").filter(keys::has_effect);
     let option = |key| options.as_ref().and_then(|options| options.word(key));
     let is_bound = option("o").is_some_and(|all| all.split(',').any(|one| matches!(one, "bind" | "rbind")));

@@ -83,9 +83,6 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
             "by default, published ports can only be reached from this machine: see 'tombolo port open'",
         );
     }
-    if protocol == Protocol::Udp {
-        field.note("this UDP port stays closed on Kubernetes clusters");
-    }
     let mut locals = locals.into_iter().flatten();
     let port = |target| Published { field: field.clone(), target, protocol, local: locals.next(), loopback_only };
     Some(targets.take(MAX_PORTS + 1).map(port).collect())

@@ -51,7 +51,7 @@ impl<'a> Service<'a> {
         keys::check(name, &field);
         let mut environment = environment::read(&field);
         let gpus = gpus::read(name, &field, &environment);
-        let container = container::read(name, &field, gpus.count > 0);
+        let container = container::read(name, &field);
         let mut mounts = mounts::read(name, &field, top, &mut environment);
         mounts.extend(secrets::read(&field, top));
         let (restart, retries) = restart(&field);

@@ -157,7 +157,7 @@ fn add_ports(service: &Service<'_>, component: &mut Component) {
         component.local.extend(published.local.map(|local| (name.clone(), local)));
         let source = PortSource { service: service.container.name.clone(), loopback_only: published.loopback_only };
         component.port_sources.insert(name.clone(), source);
-        component.workload.ports.push(Port { name, port, protocol, optional: !protocol.is_tcp() });
+        component.workload.ports.push(Port { name, port, protocol, optional: false });
     }
 }
 

@@ -1,7 +1,9 @@
 //! Volumes, and the files that travel.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use kernel::Quantity;
-use rear_proto::pod::{SeedSource, VolumeSource};
+use rear_proto::pod::{Bundle, SeedSource, VolumeSource};
 use rear_proto::workload::Restart;
 
 use crate::sample::{sample, web};
@@ -242,11 +244,9 @@ fn differences_in_shared_volumes_are_pointed_out() {
   web: { image: a, restart: always, volumes: ['data:/a'], depends_on: [my_part] }
   seed: { image: a, volumes: ['data:/a'] }
   my_part: { image: a, volumes: [{ type: volume, source: data, target: /a, volume: { subpath: x } }] }
-volumes: { data: { name: production } }";
+volumes: { data: {} }";
     sample(text).is_refused(&["a subpath can't share files"]);
-    let app =
-        sample(&text.replace("source: data", "source: part").replace("production }", "production }, part: {}")).runs();
-    app.has_note("identified by its key 'data'");
+    let app = sample(&text.replace("source: data", "source: part").replace("data: {}", "data: {}, part: {}")).runs();
     let restarts: Vec<_> = app.pod("web").containers.iter().map(|container| container.restart).collect();
     assert_eq!(restarts, [Restart::Always, Restart::OnInterruption].map(Some));
     assert_eq!(app.component("web").depends_on["web"], ["my-part"]);
@@ -257,9 +257,13 @@ fn a_volume_that_should_exist_is_refused() {
     let with = |keys: &str| {
         sample(&format!("services: {{ db: {{ image: a, volumes: ['data:/d'] }} }}\nvolumes: {{ data: {{ {keys} }} }}"))
     };
-    for keys in
-        ["external: true", "external: { name: old }", "driver: rclone", "driver_opts: { type: nfs, device: ':/a' }"]
-    {
+    for keys in [
+        "name: orders",
+        "external: true",
+        "external: { name: old }",
+        "driver: rclone",
+        "driver_opts: { type: nfs, device: ':/a' }",
+    ] {
         with(keys).is_refused(&["would start empty", "tombolo volume import APP/data"]);
     }
     with("driver_opts: { type: none, o: bind, device: /srv/data }").is_refused(&["'/srv/data:/d'"]);
@@ -267,17 +271,22 @@ fn a_volume_that_should_exist_is_refused() {
     for keys in ["external: false", "driver: local"] {
         with(keys).runs();
     }
+    let resolved =
+        "name: shop\nservices: { db: { image: a, volumes: ['data:/d'] } }\nvolumes: { data: { name: shop_data } }";
+    sample(resolved).runs();
 }
 
 #[test]
-fn subfolder_of_another_services_writable_mount_must_be_shared_or_covered() {
+fn written_subfolder_of_another_services_mount_must_be_shared_or_covered() {
     let project = |mounts: &str| {
         let db = "db: { image: a, volumes: ['./src/data:/data'] }";
         sample(&format!("services: {{ web: {{ image: a, volumes: [{mounts}] }}, {db} }}")).file("src/data/a", "")
     };
     project("'./src:/app'").is_refused(&["add './src/data:/app/data' to the volumes of web", "add '/app/data'"]);
     assert_eq!(project("'./src:/app', './src/data:/app/data'").runs().names(), ["web"]);
-    for mounts in ["'./src:/app', /app/data", "'./src:/app:ro'"] {
+    project("'./src:/app:ro'").is_refused(&["add './src/data:/app/data:ro' to the volumes of web"]);
+    assert_eq!(project("'./src:/app:ro', './src/data:/app/data:ro'").runs().names(), ["web"]);
+    for mounts in ["'./src:/app', /app/data", "'./src:/app:ro', /app/data"] {
         assert_eq!(project(mounts).runs().names().len(), 2);
     }
 }
@@ -291,4 +300,33 @@ fn folder_has_the_same_files_in_the_mount_of_its_parent() {
 
     let covered = web("volumes: ['./src:/app', /app/data, './src/data:/data:ro']").file("src/data/a", "").runs();
     assert!(matches!(covered.mounted("web", "/data"), VolumeSource::Files { .. }));
+}
+
+#[test]
+fn read_only_parent_shows_what_is_written_to_its_subfolder() {
+    let mounts = |options: &str| {
+        let app =
+            web(&format!("volumes: ['./src:/app:ro', './src/data:/data{options}']")).file("src/data/a", "").runs();
+        app.container("web").mounts.clone()
+    };
+    let [_, inner, written] = &mounts("")[..] else { panic!("the subfolder isn't mounted in its parent") };
+    assert_eq!((&*inner.path, &inner.volume, inner.read_only), ("/app/data", &written.volume, true));
+    assert_eq!(mounts(":ro").len(), 2);
+}
+
+#[test]
+fn times_of_files_travel_without_changing_the_pod() {
+    let convert = |nanos: [u64; 2]| {
+        let mut project = web("volumes: ['./src:/app']").file("src/a", "").file("src/b", "");
+        let paths = project.machine.files.keys().filter(|path| path.extension().is_none());
+        let times = nanos.map(|nanos| UNIX_EPOCH + Duration::from_nanos(nanos));
+        project.machine.times = paths.cloned().zip(times).collect();
+        let app = project.runs();
+        (app.pod("web").seeds.clone(), Bundle::decode(&app.0.bundles[0]).unwrap())
+    };
+    let (seeds, bundle) = convert([2, 1]);
+    assert_eq!(bundle.times, [((0, "/app/a".to_owned()), 2), ((0, "/app/b".to_owned()), 1)].into());
+    let (touched_seeds, touched) = convert([2, 3]);
+    assert_eq!(seeds, touched_seeds);
+    assert!(bundle.is_equivalent_to(&touched));
 }

@@ -21,8 +21,9 @@ fn every_usual_form_becomes_a_request() {
             nvidia,
         ),
         ("devices: [/dev/dri/card0, /dev/dri/renderD128]", 1, ""),
-        ("devices: [/dev/kfd, /dev/dri/], group_add: [video], security_opt: [seccomp=unconfined]", 1, amd),
-        ("runtime: amd, cap_add: [SYS_PTRACE]", 1, amd),
+        ("devices: [/dev/kfd, /dev/dri/], group_add: [video]", 1, amd),
+        ("runtime: amd", 1, amd),
+        ("gpus: [{ driver: amd }]", 1, amd),
         (&reserved("devices: [{ driver: cdi, device_ids: [amd.com/gpu=0] }]"), 1, amd),
         (&reserved("devices: [{ driver: nvidia, count: 2, capabilities: [compute] }]"), 2, nvidia),
         (&reserved("generic_resources: [{ discrete_resource_spec: { kind: NVIDIA-GPU, value: 2 } }]"), 2, ""),
@@ -38,6 +39,17 @@ fn settings_that_cannot_apply_are_reported() {
     web("ipc: host").runs().has_note("its own /dev/shm");
     web("environment: [NVIDIA_VISIBLE_DEVICES=all]").runs().has_note("doesn't request a GPU");
     web("devices: [/dev/kfd, /dev/snd], ipc: 'container:x'").is_refused(&["devices[1]", "ipc"]);
-    web("cap_add: [SYS_PTRACE]").is_refused(&["SYS_PTRACE"]);
+    web("gpus: [{ driver: habana }]").is_refused(&["GPUs of this vendor"]);
+    web("gpus: all").runs().has_note("as on a machine with one GPU");
+    sample("services: { a: { image: a, ipc: host }, b: { image: a, ipc: host } }")
+        .is_refused(&["b: ipc: services cannot"]);
+    web("gpus: all, cap_add: [SYS_PTRACE]").is_refused(&["SYS_PTRACE"]);
     sample("services: { a: { image: a, runtime: amd }, b: { image: a, runtime: nvidia } }").is_refused(&["vendors"]);
+}
+
+#[test]
+fn own_conditions_on_gpus_keep_the_vendor() {
+    let app =
+        sample("x-tombolo: { where: { gpu: [gpu-memory>=8Gi] } }\nservices: { a: { image: a, runtime: amd } }").runs();
+    assert!(app.0.intent.place.gpu.to_string().contains("gpu-vendor=amd"));
 }

@@ -31,7 +31,8 @@ impl GpuConditions {
     pub(crate) fn add_resource(&mut self, name: &str, at: &At) {
         let filters = resource_filters(name).unwrap_or_default();
         if filters.is_empty() {
-            return at.note("offers can't be filtered by this vendor, so the container may get a GPU from any vendor");
+            return at
+                .refuse("GPUs of this vendor can't be selected: use nvidia.com/gpu, amd.com/gpu or intel.com/gpu");
         }
         if name.starts_with(mig::RESOURCE_PREFIX) {
             at.note("the container gets a MIG slice with at least this much memory, but its share of the GPU's cores may differ");

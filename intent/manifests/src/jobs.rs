@@ -96,7 +96,7 @@ fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
     };
     let (why, remedy) = if job.schedule.is_some() {
         ("it has a schedule", "submit it as a Job")
-    } else if volumes().any(|volume| volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some()) {
+    } else if volumes().any(|volume| volume.persistent_volume_claim.is_some()) {
         ("its pods have persistent volumes", "use emptyDir")
     } else if volumes().flat_map(facts).filter_map(|file| file.field_ref.as_ref()).any(is_index) {
         ("its pods read their index from a file", "use the variable JOB_COMPLETION_INDEX")

@@ -220,15 +220,12 @@ fn convert_objects(
             }
         }
     }
-    if !conditions.needs_udp {
-        for (component, owner) in workloads.iter_mut().zip(&owners) {
-            ports::make_udp_optional(&mut component.workload.ports, owner);
-        }
-        for (schedule, owner) in schedules.iter_mut().zip(&schedule_owners) {
-            schedule
-                .workloads
-                .iter_mut()
-                .for_each(|workload| ports::make_udp_optional(&mut workload.workload.ports, owner));
+    for (component, owner) in workloads.iter_mut().zip(&owners) {
+        ports::settle_udp(&mut component.workload.ports, conditions.needs_udp, owner);
+    }
+    for (schedule, owner) in schedules.iter_mut().zip(&schedule_owners) {
+        for component in &mut schedule.workloads {
+            ports::settle_udp(&mut component.workload.ports, conditions.needs_udp, owner);
         }
     }
     conditions.finish_gpus();

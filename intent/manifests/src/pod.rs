@@ -44,7 +44,7 @@ pub(crate) fn convert(scope: &mut Scope<'_>) -> Pod {
     for (index, container) in init_containers.iter().flatten().enumerate() {
         let at = at.field("initContainers").item(index);
         if sets_kernel(container) {
-            at.note("left out: this init container changes the host's kernel settings");
+            at.refuse("pods cannot change kernel settings: remove this init container, and configure the program to run without them");
             continue;
         }
         pod.init_containers.push(containers::read(container, inherited, &at, scope));
@@ -171,10 +171,10 @@ fn check(spec: &PodSpec, at: &At) {
             "left out: Service names resolve without them",
         );
     }
-    at.note_if(
+    at.refuse_if(
         *host_network == Some(true),
         "hostNetwork",
-        "left out: the pod has its own network, but its ports can still be reached from this machine",
+        "pods cannot use the host's network: remove this field, list the containers' ports, and reach other pods through Services",
     );
     at.note_if(
         node_name.as_ref().is_some_and(|name| !name.is_empty()),
@@ -182,7 +182,11 @@ fn check(spec: &PodSpec, at: &At) {
         "left out: providers can't be selected by a cluster's node names",
     );
     at.note_if(priority_class_name.is_some(), "priorityClassName", place);
-    at.note_if(is_any(readiness_gates.as_ref()), "readinessGates", "left out: only probes determine readiness");
+    at.refuse_if(
+        is_any(readiness_gates.as_ref()),
+        "readinessGates",
+        "only probes determine readiness: remove this field",
+    );
     // Other classes may be sandboxes.
     at.refuse_if(
         !matches!(runtime_class_name.as_deref(), None | Some("" | "nvidia" | "runc" | "crun")),

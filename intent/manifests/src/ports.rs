@@ -13,7 +13,7 @@ use crate::report::At;
 
 /// The note on ports of other protocols.
 const NO_SCTP: &str = "SCTP ports are left out: only TCP and UDP are supported";
-/// The note on UDP ports that an application doesn't demand. Many have some that they can do without.
+/// The note on UDP ports that no Service targets. Many applications have some that they can do without.
 const OPTIONAL_UDP: &str =
     "UDP doesn't work on Kubernetes clusters: to avoid them, add the annotation tombolo.io/selector: runtime=udp";
 
@@ -103,18 +103,18 @@ impl Ports {
         self.0.iter().map(|port| (port.number, port.protocol))
     }
 
-    /// Removes ports beyond the limit, those of UDP first; the TCP ports of Services stay.
+    /// Removes ports beyond the limit, those of UDP first; the ports of Services stay.
     pub(crate) fn limit(&mut self, at: &At) {
         // The first port is the one that users open, and those of TCP keep their names.
         self.0.sort_by_key(|port| port.protocol);
         if self.0.len() <= MAX_PORTS {
             return;
         }
-        if self.0[MAX_PORTS].protocol.is_tcp() {
-            self.0.sort_by_key(|port| (port.protocol, !port.is_served));
+        if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served) {
+            self.0.sort_by_key(|port| (!port.is_served, port.protocol));
         }
         let left_out: Vec<_> = self.0.iter().skip(MAX_PORTS).map(|port| port.number.to_string()).collect();
-        if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served && port.protocol.is_tcp()) {
+        if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served) {
             at.refuse(format!("Services target more than {MAX_PORTS} of this workload's ports: remove some"));
         }
         at.note(format!(
@@ -122,12 +122,13 @@ impl Ports {
             left_out.join(", ")
         ));
         self.0.truncate(MAX_PORTS);
+        self.0.sort_by_key(|port| port.protocol);
     }
 
     /// Returns the ports of the workload, with unique names.
     pub(crate) fn named(&self) -> Vec<Port> {
         let mut taken = BTreeSet::new();
-        let ports = self.0.iter().map(|Listed { name, number, protocol, .. }| {
+        let ports = self.0.iter().map(|Listed { name, number, protocol, is_served }| {
             let is_label = |name: &String| {
                 let is_inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
                 name.chars().all(is_inner) && !name.starts_with('-') && !name.ends_with('-')
@@ -138,7 +139,7 @@ impl Ports {
             // The number alone is no valid name in Kubernetes, so no other port has it.
             let name = if taken.contains(&name) { format!("{number}{suffix}") } else { name };
             taken.insert(name.clone());
-            Port { name, port: *number, protocol: *protocol, optional: false }
+            Port { name, port: *number, protocol: *protocol, optional: !protocol.is_tcp() && !is_served }
         });
         ports.collect()
     }
@@ -163,9 +164,9 @@ pub(crate) fn protocol_of(protocol: Option<&str>) -> Option<Protocol> {
     }
 }
 
-/// Lets a workload run at providers without UDP, too, and says so.
-pub(crate) fn make_udp_optional(ports: &mut [Port], at: &At) {
-    ports.iter_mut().for_each(|port| port.optional = !port.protocol.is_tcp());
+/// Makes all UDP ports necessary if the application needs UDP, and otherwise says that some may not work.
+pub(crate) fn settle_udp(ports: &mut [Port], needs_udp: bool, at: &At) {
+    ports.iter_mut().for_each(|port| port.optional &= !needs_udp);
     if ports.iter().any(|port| port.optional) {
         at.note(OPTIONAL_UDP);
     }

@@ -28,10 +28,10 @@ pub(crate) fn read(probe: &Written, ports: &Ports, at: &At) -> Option<Probe> {
         termination_grace_period_seconds,
         timeout_seconds,
     } = probe;
-    at.note_if(
+    at.refuse_if(
         termination_grace_period_seconds.is_some(),
         "terminationGracePeriodSeconds",
-        "left out: the pod's grace period always applies",
+        "the pod's grace period always applies: remove this field",
     );
     let resolve = |port: &IntOrString, at: At| {
         let found = ports.resolve(port);

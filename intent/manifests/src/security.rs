@@ -146,11 +146,10 @@ fn check_profiles(
         [("appArmorProfile", app_armor.map(|own| &*own.type_)), ("seccompProfile", seccomp.map(|own| &*own.type_))];
     for (field, type_) in types {
         at.refuse_if(
-            type_ == Some("Localhost"),
+            matches!(type_, Some("Localhost" | "Unconfined")),
             field,
             "providers don't have this profile: use the type RuntimeDefault",
         );
-        at.note_if(type_ == Some("Unconfined"), field, PROFILE);
     }
     at.note_if(se_linux.is_some_and(|options| *options != SELinuxOptions::default()), "seLinuxOptions", PROFILE);
 }

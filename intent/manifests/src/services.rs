@@ -258,9 +258,9 @@ pub(crate) fn variables(found: &[Found], template: &Template, main: &str) -> Vec
         }
     }
     if variables.len() * containers > MAX_VARIABLES {
-        template.at.note(
-            "there are too many Services, so variables such as WEB_SERVICE_HOST are not set: connect to the \
-             Services by name",
+        template.at.refuse(
+            "there are too many Services for variables such as WEB_SERVICE_HOST: set 'enableServiceLinks: false', and \
+             connect to the Services by name",
         );
         return Vec::new();
     }

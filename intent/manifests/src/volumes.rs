@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use intent::MEMORY_VOLUME;
 use k8s_openapi::api::core::v1::{
-    EmptyDirVolumeSource, EphemeralVolumeSource, ImageVolumeSource, PersistentVolumeClaimVolumeSource,
-    Volume as Written, VolumeMount,
+    EmptyDirVolumeSource, ImageVolumeSource, PersistentVolumeClaimVolumeSource, Volume as Written, VolumeMount,
 };
 use kernel::Quantity;
 use rear_proto::{
@@ -17,8 +16,7 @@ use crate::{claims::size, files, report::At, resources::bytes, scope::Scope, wor
 
 /// The folder in which clusters mount the tokens of accounts.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-const TIME_ZONES: &str = "/usr/share/zoneinfo";
-const KEPT: &str = "the volume's content stays at the provider, by default for a week after the contract ends";
+const KEPT: &str = "the volume's content stays at the provider until you delete it";
 /// The fields of a volume that `source` reads. It refuses all others, including those of later versions of Kubernetes.
 const KNOWN: &[&str] = &[
     "configMap",
@@ -83,7 +81,7 @@ pub(crate) fn dispensable(template: &Template) -> BTreeSet<String> {
 
 fn is_time_zone(volume: &Written) -> bool {
     let path = volume.host_path.as_ref().map(|source| source.path.trim_end_matches('/'));
-    path.is_some_and(|path| ["/etc/localtime", "/etc/timezone"].contains(&path) || path.starts_with(TIME_ZONES))
+    path.is_some_and(|path| ["/etc/localtime", "/etc/timezone"].contains(&path))
 }
 
 /// Returns the volumes of a pod.
@@ -144,7 +142,7 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         at.refuse_if(
             host_path.is_some(),
             "hostPath",
-            "host folders are not available: use emptyDir, or a ConfigMap for files",
+            "host folders are not available: use emptyDir, a ConfigMap for files, or the variable TZ for a time zone",
         );
         at.refuse_if(git_repo.is_some(), "gitRepo", "not supported: clone the repository in an init container");
         return None;
@@ -160,10 +158,9 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         }
         return size.map(|size| VolumeSource::Kept { size });
     }
-    if let Some(EphemeralVolumeSource { volume_claim_template }) = &volume.ephemeral {
-        let at = at.field("ephemeral.volumeClaimTemplate.spec");
-        at.note(KEPT);
-        return size(&volume_claim_template.as_ref()?.spec, &at).map(|size| VolumeSource::Kept { size });
+    if volume.ephemeral.is_some() {
+        at.field("ephemeral").refuse("this volume would outlast its pod: use emptyDir with a sizeLimit");
+        return None;
     }
     let files = if let Some(source) = &volume.config_map {
         files::config_map(source, &at.field("configMap"), scope)

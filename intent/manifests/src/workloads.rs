@@ -165,7 +165,7 @@ pub(crate) fn read(object: &Object, namespace: &str) -> Option<Template> {
                 update_strategy: _,
             } = spec(at)?;
             if template.spec.as_ref().is_some_and(watches_machine) {
-                at.note("left out: this DaemonSet monitors a cluster's nodes");
+                at.refuse("pods cannot use the files or processes of a cluster's nodes: remove this DaemonSet");
                 return None;
             }
             at.note("runs as a single replica, rather than one on each machine");

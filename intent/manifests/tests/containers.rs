@@ -102,8 +102,7 @@ fn privileges_are_refused() {
 #[test]
 fn fields_without_effect_have_a_note() {
     let application = converted(&deployment(
-        "hostNetwork: true
-nodeName: one
+        "nodeName: one
 priorityClassName: high
 tolerations: [{ key: gpu, operator: Exists }]
 topologySpreadConstraints: [{ maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule }]
@@ -111,7 +110,6 @@ ephemeralContainers: [{ name: a, image: b }]",
         "securityContext: { capabilities: { add: [IPC_LOCK] } }",
     ));
     for field in [
-        "hostNetwork",
         "nodeName",
         "priorityClassName",
         "tolerations",
@@ -142,12 +140,26 @@ fn containers_that_wait_for_input_keep_theirs_open() {
 }
 
 #[test]
-fn init_containers_that_set_the_kernel_are_left_out() {
-    let spec = "initContainers:
+fn fields_that_would_change_their_meaning_are_refused() {
+    let sysctl = "initContainers:
   - { name: a, image: b, command: [sysctl, -w, vm.max_map_count=262144], securityContext: { privileged: true } }";
-    let application = converted(&deployment(spec, ""));
-    assert!(pod(&application, "web").init_containers.is_empty());
-    assert!(notes(&application).contains("initContainers[0]: left out: this init container changes the host's"));
+    let probe = "livenessProbe: { exec: { command: [a] }, terminationGracePeriodSeconds: 5 }";
+    for (spec, container, why) in [
+        (sysctl, "", "initContainers[0]: pods cannot change kernel settings"),
+        ("hostNetwork: true", "", "hostNetwork: pods cannot use the host's network"),
+        ("readinessGates: [{ conditionType: a }]", "", "only probes determine readiness"),
+        ("securityContext: { seccompProfile: { type: Unconfined } }", "", "use the type RuntimeDefault"),
+        (
+            "volumes: [{ name: v, hostPath: { path: /usr/share/zoneinfo/Asia/Tokyo } }]",
+            "volumeMounts: [{ name: v, mountPath: /v }]",
+            "variable TZ",
+        ),
+        ("", probe, "the pod's grace period always applies"),
+        ("", "resources: { limits: { example.org/gpu: 1 } }", "GPUs of this vendor can't be selected"),
+    ] {
+        let errors = refused(&deployment(spec, container));
+        assert!(errors.contains(why), "{errors}");
+    }
 }
 
 #[test]

@@ -73,7 +73,6 @@ fn resource_accepts_its_vendor_and_providers_that_state_none() {
     assert!(accepts("nvidia.com/gpu", None, Some("Tesla-T4")));
     assert!(accepts("amd.com/gpu", None, None));
     assert!(!accepts("amd.com/gpu", None, Some("Tesla-T4")));
-    assert!(accepts("example.org/gpu", Some(Vendor::Amd), None));
 }
 
 #[test]

@@ -82,8 +82,8 @@ fn index_is_a_fact_of_tasks_and_of_replicas() {
 #[test]
 fn jobs_that_cannot_have_tasks_are_refused_with_a_remedy() {
     let mount = "volumeMounts: [{ name: v, mountPath: /v }]";
-    let claim = "{ spec: { resources: { requests: { storage: 1Gi } } } }";
-    let kept = format!("volumes: [{{ name: v, ephemeral: {{ volumeClaimTemplate: {claim} }} }}]");
+    let claim = "apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: { name: v }\nspec: { resources: { requests: { storage: 1Gi } } }";
+    let kept = "volumes: [{ name: v, persistentVolumeClaim: { claimName: v } }]";
     let file = format!("volumes: [{{ name: v, downwardAPI: {{ items: [{{ path: index, {INDEX} }}] }} }}]");
     let spec = "completions: COUNT, parallelism: 2, completionMode: Indexed";
     let plain = job(spec, "", "");
@@ -92,7 +92,7 @@ fn jobs_that_cannot_have_tasks_are_refused_with_a_remedy() {
         .replace("\nspec:", "\nspec:\n  schedule: '@daily'\n  jobTemplate:\n    spec:");
     for (text, remedy) in [
         (scheduled, "submit it as a Job"),
-        (job(spec, &kept, mount), "use emptyDir"),
+        (documents(&[&job(spec, kept, mount), claim]), "use emptyDir"),
         (job(spec, &file, mount), "use the variable JOB_COMPLETION_INDEX"),
         (job(spec, "subdomain: all", ""), "remove the subdomain"),
         (job(spec, "", "args: ['echo ${#}']"), "move that text into a script"),

@@ -89,6 +89,7 @@ fn ports_of_tcp_and_udp_are_kept() {
     let container = "ports:
   - { containerPort: 53, protocol: UDP }
   - { containerPort: 53, name: dns }
+  - { containerPort: 54, protocol: UDP }
   - { containerPort: 99, protocol: SCTP }
   - { containerPort: 9000, hostPort: 9000 }";
     let application = converted(&with(
@@ -97,9 +98,10 @@ fn ports_of_tcp_and_udp_are_kept() {
     ));
     let udp = ServicePort { protocol: Protocol::Udp, ..ServicePort::tcp(53, 53) };
     assert_eq!(application.intent.services[0].ports, [udp, ServicePort::tcp(53, 53)]);
-    let udp = Port { protocol: Protocol::Udp, optional: true, ..Port::tcp("a", 53) };
+    let udp = Port { protocol: Protocol::Udp, ..Port::tcp("a", 53) };
+    let spare = Port { protocol: Protocol::Udp, optional: true, ..Port::tcp("port-54-udp", 54) };
     let ports = &component(&application, "web").workload.ports;
-    assert_eq!(*ports, [Port::tcp("dns", 53), Port::tcp("port-9000", 9000), udp]);
+    assert_eq!(*ports, [Port::tcp("dns", 53), Port::tcp("port-9000", 9000), udp, spare]);
     for note in ["SCTP ports are left out", "hostPort is left out", "tombolo.io/selector: runtime=udp"] {
         assert!(notes(&application).contains(note), "{note}");
     }
@@ -119,12 +121,12 @@ spec: { containers: [{ name: dns, image: dns, ports: [{ containerPort: 53, proto
 }
 
 #[test]
-fn udp_ports_displace_none_of_tcp() {
+fn udp_port_of_a_service_displaces_one_that_no_service_has() {
     let ports: Vec<_> = (1..=16).map(|port| format!("{{ containerPort: {port} }}")).collect();
     let service = "selector: { app: web }, ports: [{ name: a, port: 53, protocol: UDP }, { name: b, port: 1 }]";
     let application = converted(&with(&format!("ports: [{}]", ports.join(", ")), service));
-    assert_eq!(application.intent.services, [expected("back", &[(1, 1)], &["web"])]);
-    assert!(notes(&application).contains("left out: ports 53,"));
+    assert_eq!(application.intent.services[0].ports.len(), 2);
+    assert!(notes(&application).contains("left out: ports 16,"));
 }
 
 #[test]

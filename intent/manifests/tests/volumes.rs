@@ -19,7 +19,7 @@ fn claims_become_kept_volumes() {
     assert_eq!(pod(&application, "web").volumes[0].source, VolumeSource::Kept { size: 1 << 30 });
     assert_eq!(web(&application).mounts, [Mount { volume: "v".into(), path: "/data".into(), ..Mount::default() }]);
     assert_eq!(component(&application, "web").workload.resources.storage, "1Gi".parse().unwrap());
-    assert!(notes(&application).contains("by default for a week after the contract"));
+    assert!(notes(&application).contains("until you delete it"));
     assert!(refused(&deployment(MOUNTED, MOUNT)).contains("there is no valid PersistentVolumeClaim 'data'"));
 }
 
@@ -71,14 +71,11 @@ fn empty_folders_can_be_in_memory_and_have_a_size() {
 }
 
 #[test]
-fn ephemeral_claims_are_kept_volumes_of_their_own() {
+fn ephemeral_claims_are_refused() {
     let spec = "volumes:
   - name: v
     ephemeral: { volumeClaimTemplate: { spec: { resources: { requests: { storage: 2Gi } } } } }";
-    assert_eq!(
-        pod(&converted(&deployment(spec, MOUNT)), "web").volumes[0].source,
-        VolumeSource::Kept { size: 2 << 30 }
-    );
+    assert!(refused(&deployment(spec, MOUNT)).contains("use emptyDir with a sizeLimit"));
 }
 
 #[test]

@@ -55,11 +55,9 @@ fn all_kinds_with_equal_replicas_keep_their_number() {
 }
 
 #[test]
-fn daemon_sets_run_once_and_not_at_all_if_they_watch_machines() {
+fn daemon_sets_run_once_and_are_refused_if_they_watch_machines() {
     let logs = deployment("volumes: [{ name: logs, hostPath: { path: /var/log } }]", "");
-    let application = converted(&documents(&[POD, &logs.replace("Deployment", "DaemonSet")]));
-    assert_eq!(application.intent.workloads.len(), 1);
-    assert!(notes(&application).contains("DaemonSet web: left out: this DaemonSet monitors a cluster's nodes"));
+    assert!(refused(&documents(&[POD, &logs.replace("Deployment", "DaemonSet")])).contains("remove this DaemonSet"));
     let application = converted(&deployment("", "").replace("Deployment", "DaemonSet"));
     assert_eq!(component(&application, "web").replicas, 1);
     assert!(notes(&application).contains("DaemonSet web: runs as a single replica, rather than one on each machine"));
