@@ -368,18 +368,17 @@ impl Output {
                 | Response::Published(_) => false,
             },
             Self::SendContractRequest { message, .. } => match &message.request {
-                FabricRequest::ResourceRequest { .. } | FabricRequest::Deploy(_) | FabricRequest::Undeploy { .. } => {
-                    true
-                }
-                FabricRequest::Status { status, .. } => status.is_final(),
+                FabricRequest::ResourceRequest(_) | FabricRequest::Deploy(_) | FabricRequest::Undeploy(_) => true,
+                FabricRequest::Status(update) => update.report.status.is_final(),
                 FabricRequest::Logs { .. } | FabricRequest::Close | FabricRequest::Returned => false,
             },
             Self::FabricReply { response, .. } => match &response.answer {
-                FabricResponse::ResourceOffer { .. } => true,
-                FabricResponse::Deployed(status) => status.is_final(),
+                FabricResponse::ResourceOffer(_) => true,
+                FabricResponse::Deployed(report) => report.status.is_final(),
                 FabricResponse::Missing(_)
                 | FabricResponse::Logs { .. }
                 | FabricResponse::Done
+                | FabricResponse::Undeployed(_)
                 | FabricResponse::Refused(_) => false,
             },
             // A task that must not run twice has to be stored before a worker gets it. The other orders for jobs wait

@@ -252,8 +252,7 @@ pub(crate) fn network(effect: network::Effect, out: &mut Vec<Destination>) {
             ToVfabric::Response { id, response }.into()
         }
         E::Refuse { ticket, refusal } => {
-            let answer = rear_proto::fabric::FabricResponse::Refused(refusal);
-            let response = FabricResponseMessage { answer, steps: Vec::new(), extensions: Default::default() };
+            let response = rear_proto::fabric::FabricResponse::Refused(refusal).into();
             Destination::FabricReply { ticket, response: Box::new(response) }
         }
         E::StepDone(trace, action) => Destination::StepDone(trace, action),

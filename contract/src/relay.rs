@@ -198,10 +198,8 @@ impl NestedTime {
 /// Returns the refusal that a requester gets when the next hop refused: the reason, but nothing that identifies the
 /// next hop. Problems between this node and the next hop become `Unavailable`.
 pub(crate) fn anonymised(refusal: &Refusal) -> Refusal {
-    if refusal.is_eviction() {
-        return Refusal::eviction(refusal.text());
-    }
     let code = match refusal.code() {
+        Code::Evicted => return Refusal::new(Code::Evicted, refusal.text()),
         Code::Malformed
         | Code::KeyReused
         | Code::NotAMember

@@ -107,7 +107,7 @@ impl Executor for Executors {
                 self.spawn(daemon_gateway::notify(*news, self.gateway.clone(), self.agent.clone()));
             }
             Output::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, options }) => {
-                if let Program::Account { service } = workload.program() {
+                if let Program::Account { service } = &workload.program {
                     self.sold.open(instance, service.clone());
                 } else {
                     self.workloads.start(instance, *workload, within, abroad, *options);

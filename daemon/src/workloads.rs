@@ -39,10 +39,7 @@ use vfabric::{
 };
 
 pub use self::pod::Policy;
-use self::{
-    pod::{NODE_VARIABLE, limits},
-    start_log::StartLine,
-};
+use self::{pod::limits, start_log::StartLine};
 use crate::cluster::Places;
 
 /// Pause between two searches for workloads of earlier runs whose allocation has ended.
@@ -148,9 +145,9 @@ impl WorkloadExecutor {
         let host_name = if abroad { self.names.domain.clone() } else { self.names.node.to_string() };
         let needed = workload.needs();
         let line = StartLine::new(&self.agent, &instance, &workload, &options);
-        match workload.program().clone() {
-            Program::Component { digest, mounts } => {
-                workload.env.insert(NODE_VARIABLE.to_owned(), host_name);
+        match workload.program.clone() {
+            Program::Component { digest, mounts, .. } => {
+                workload.env.insert(rear_proto::pod::NODE_VARIABLE.to_owned(), host_name);
                 let spec = self.spec(&instance, workload, within, digest, abroad);
                 self.start_with(instance, Some(digest), async move |backends| {
                     backends.start(Start::Component { spec, mounts }).await?;
@@ -158,7 +155,7 @@ impl WorkloadExecutor {
                     Ok(())
                 });
             }
-            Program::Container(_) | Program::Pod(_) | Program::InvalidPod(_) | Program::Account { .. } => {
+            Program::Container(_) | Program::Pod(_) | Program::Account { .. } => {
                 match pod::pod(&instance, workload, within, abroad, &self.policy, host_name) {
                     Ok(mut pod) => {
                         let bundles = Arc::clone(&self.bundles);

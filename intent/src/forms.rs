@@ -1,18 +1,15 @@
 //! Converts workloads to the messages that their providers get.
 
-use rear_proto::workload as message;
+use rear_proto::workload::{self as message, Program, Purpose};
 
 use super::{Deployment, Image, Port, Workload};
 
-impl From<Image> for message::Image {
+impl From<Image> for Program {
     fn from(image: Image) -> Self {
         match image {
-            Image::Wasm { digest, size, mounts } if mounts.is_empty() => Self::Wasm { digest, size },
-            Image::Wasm { digest, size, mounts } => {
-                Self::Component { digest, size, mounts, extensions: Default::default() }
-            }
-            Image::Oci(reference) => Self::Oci(reference),
-            Image::Pod(pod) => Self::Pod(pod.to_json()),
+            Image::Wasm { digest, size, mounts } => Self::Component { digest, size, mounts },
+            Image::Oci(reference) => Self::Container(reference),
+            Image::Pod(pod) => Self::Pod(pod.into()),
         }
     }
 }
@@ -25,12 +22,6 @@ impl Workload {
 }
 
 impl From<Workload> for Deployment {
-    fn from(workload: Workload) -> Self {
-        message::Workload::from(workload).into()
-    }
-}
-
-impl From<Workload> for message::Workload {
     fn from(workload: Workload) -> Self {
         // This node counts the failures, and names the protocol in each stream. `Component::replica` opens all ports.
         let Workload {
@@ -54,7 +45,7 @@ impl From<Workload> for message::Workload {
             .into_iter()
             .map(|Port { name, port, protocol: _, optional: _ }| message::Port { name, port })
             .collect();
-        Self { name, image: image.into(), resources, ports, args, env, restart, wall, reach }
+        Self { name, program: image.into(), resources, ports, args, env, restart, wall, reach, purpose: Purpose::Other }
     }
 }
 

@@ -32,7 +32,7 @@ impl Intent {
 ///
 /// Leaves out the price: other nodes see the selector, and must not learn the most that the user would pay.
 pub fn selector(workload: &Deployment, place: &Constraints, shared: &[Ability]) -> Selector {
-    if let Program::Account { service: name } = workload.program() {
+    if let Program::Account { service: name } = &workload.program {
         return service(name, place);
     }
     // Only slices run workloads.
@@ -40,7 +40,7 @@ pub fn selector(workload: &Deployment, place: &Constraints, shared: &[Ability]) 
         Filter::Word(Field::Kind, WordTest::Is("K8Slice".to_owned())),
         Filter::Word(Field::Runtime, WordTest::Is(workload.runtime().to_owned())),
     ];
-    let mut abilities = workload.abilities();
+    let mut abilities = Ability::needed_by(workload);
     if workload.has_containers() {
         abilities.extend(shared);
     }
@@ -123,14 +123,14 @@ mod tests {
     use std::collections::BTreeMap;
 
     use kernel::{Digest, Resources};
-    use rear_proto::workload::{Image, Restart, Workload};
+    use rear_proto::workload::Restart;
 
     use super::*;
 
     fn check(place: Constraints, expected: &str) {
-        let workload = Workload {
+        let workload = Deployment {
             name: "web".to_owned(),
-            image: Image::Wasm { digest: Digest([1; 32]), size: 9 },
+            program: Program::Component { digest: Digest([1; 32]), size: 9, mounts: BTreeMap::new() },
             resources: Resources {
                 cpu: Quantity::millis(500),
                 memory: Quantity::bytes(64 << 20),
@@ -142,8 +142,9 @@ mod tests {
             restart: Restart::OnFailure,
             wall: None,
             reach: Vec::new(),
+            purpose: rear_proto::workload::Purpose::Other,
         };
-        assert_eq!(selector(&workload.into(), &place, &[Ability::Udp]).to_string(), expected);
+        assert_eq!(selector(&workload, &place, &[Ability::Udp]).to_string(), expected);
     }
 
     #[test]

@@ -1,12 +1,6 @@
 //! Services that other nodes offer, and that the workloads of an intent use.
 
-use kernel::Resources;
-use rear_proto::{
-    Extensions,
-    limits::MAX_MONEY,
-    price::Rate,
-    workload::{self as message, Restart},
-};
+use rear_proto::{limits::MAX_MONEY, price::Rate, workload::Program};
 use serde::{Deserialize, Serialize};
 
 use super::check::{Checked, label, most, word, wrong};
@@ -31,17 +25,7 @@ pub struct UsedService {
 impl UsedService {
     /// Returns the message that requests an account from the seller.
     pub fn replica(&self) -> Deployment {
-        Deployment::from(message::Workload {
-            name: self.name.clone(),
-            image: message::Image::Service { name: self.service.clone(), extensions: Extensions::new() },
-            resources: Resources::default(),
-            ports: Vec::new(),
-            args: Vec::new(),
-            env: Default::default(),
-            restart: Restart::Always,
-            wall: None,
-            reach: Vec::new(),
-        })
+        Deployment::new(self.name.clone(), Program::Account { service: self.service.clone() })
     }
 }
 

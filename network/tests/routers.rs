@@ -33,11 +33,11 @@ fn deploy(contract: ContractId, side: Side, addresses: &[&str]) -> Input {
 }
 
 fn message() -> Box<FabricRequestMessage> {
-    Box::new(FabricRequestMessage { request: FabricRequest::Close, tell: false, extensions: BTreeMap::new() })
+    Box::new(FabricRequestMessage { request: FabricRequest::Close, tell: false, version: None })
 }
 
 fn response() -> FabricResponseMessage {
-    FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), extensions: BTreeMap::new() }
+    FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), version: None }
 }
 
 /// A short text for each effect, enough to tell them apart.

@@ -238,7 +238,7 @@ impl IntentView {
     /// Returns the code of the refusal for which the intent lacks a place.
     pub const fn refusal(&self) -> Option<Code> {
         match self.obstacle {
-            Some(Obstacle::Refused(code)) => Some(code),
+            Some(Obstacle::Refused(code)) => Some(code.in_api()),
             Some(Obstacle::Lost) | None => None,
         }
     }

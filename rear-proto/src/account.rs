@@ -9,10 +9,9 @@ use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::fabric_request::{ACCOUNTS, APPLICATION},
     limits::{self, MAX_PORTS},
     refusal::{Code, Refusal},
-    wire::{codec, extensions::Extensions},
+    wire::codec,
 };
 
 /// The port on which a seller sends the account. No program can listen on it.
@@ -24,6 +23,7 @@ const MAX_VALUES: usize = 64;
 
 /// An account at an offered service.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Account {
     /// Distinguishes it from earlier accounts; not secret.
     pub id: Key,
@@ -33,9 +33,9 @@ pub struct Account {
     pub ports: Vec<(String, u16)>,
     /// Credentials and settings, by names in capital letters (`USERNAME`).
     pub values: BTreeMap<String, String>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
 }
+
+crate::growing!(Account);
 
 /// An account under the name that an intent has given to the service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,42 +139,6 @@ fn capitals(name: &str) -> String {
     name.to_ascii_uppercase().replace(['-', '.'], "_")
 }
 
-/// Adds the accounts of a workload to the extensions of its Deploy.
-///
-/// # Errors
-/// `TooLarge` if they don't fit.
-pub fn attach(accounts: &[NamedAccount], extensions: &mut Extensions) -> Result<(), Refusal> {
-    let bytes = codec::encode(&accounts);
-    let most = ACCOUNTS.capacity();
-    if bytes.len() > most {
-        let text =
-            format!("the workload's credentials for services take {} bytes, but the limit is {most}", bytes.len());
-        return Err(Refusal::new(Code::TooLarge, text));
-    }
-    ACCOUNTS.write(extensions, &bytes);
-    // The largest credentials leave no room for the name, which the workload can do without.
-    if extensions.len() > limits::MAX_EXTENSIONS {
-        APPLICATION.remove(extensions);
-    }
-    Ok(())
-}
-
-/// Takes the accounts of a workload out of the extensions of its Deploy; `None` if there are none.
-///
-/// # Errors
-/// `Malformed` or `TooLarge`.
-pub fn detach(extensions: &mut Extensions) -> Result<Option<Vec<NamedAccount>>, Refusal> {
-    let Some(bytes) = ACCOUNTS.read(extensions) else { return Ok(None) };
-    ACCOUNTS.remove(extensions);
-    let unreadable = |_| Refusal::new(Code::Malformed, "cannot decode the workload's credentials for services");
-    let accounts: Vec<NamedAccount> = codec::decode(&bytes).map_err(unreadable)?;
-    for NamedAccount { name, account } in &accounts {
-        limits::port_name(name)?;
-        account.validate()?;
-    }
-    Ok(Some(accounts))
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -188,7 +152,6 @@ mod tests {
             service: "postgres".to_owned(),
             ports: vec![("sql".to_owned(), 5432)],
             values: values.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            extensions: Extensions::new(),
         };
         NamedAccount { name: "my-db".to_owned(), account }
     }
@@ -215,40 +178,6 @@ mod tests {
         sample.account.ports.push(("admin".to_owned(), 8080));
         let variables = sample.variables();
         assert_eq!([&variables["MY_DB_PORT"], &variables["MY_DB_PORT_ADMIN"]], ["5432", "8080"]);
-    }
-
-    #[test]
-    fn largest_accounts_displace_the_name_of_the_application() {
-        let mut large = sample();
-        large.account.values.insert("CERTIFICATE".to_owned(), "x".repeat(7800));
-        let mut extensions = Extensions::from([1, 29, 30, 35, 40].map(|number| (number, vec![1])));
-        attach(&vec![large; 6], &mut extensions).unwrap();
-        assert_eq!((extensions.len(), APPLICATION.read(&extensions)), (limits::MAX_EXTENSIONS, None));
-    }
-
-    #[test]
-    fn accounts_travel_in_several_extensions_and_leave_none_behind() {
-        let mut large = sample();
-        large.account.values.insert("CERTIFICATE".to_owned(), "x".repeat(7000));
-        let accounts = vec![sample(), large.clone()];
-        let mut extensions = Extensions::from([(1, vec![1])]);
-        attach(&accounts, &mut extensions).unwrap();
-        assert_eq!(extensions.len(), 3);
-        assert_eq!(detach(&mut extensions).unwrap(), Some(accounts));
-        assert_eq!((detach(&mut extensions).unwrap(), extensions.len()), (None, 1));
-        assert_eq!(attach(&vec![large; 8], &mut extensions).unwrap_err().code(), Code::TooLarge);
-    }
-
-    /// The sample above, as the extension of a Deploy.
-    const ENCODED: &str = "01056d792d64620101010101010101010101010101010108706f737467726573010373716cfb3815020850415353574f52440673336372\
-         657408555345524e414d450473686f7000";
-
-    #[test]
-    fn encoding_is_stable() {
-        let mut extensions = Extensions::new();
-        attach(&[sample()], &mut extensions).unwrap();
-        let bytes = extensions.remove(&16).unwrap();
-        assert_eq!((hex::encode(bytes), extensions.len()), (ENCODED.to_owned(), 0));
     }
 
     #[test]

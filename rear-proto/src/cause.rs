@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::workload::Status;
+use crate::{wire::codec, workload::Status};
 
 /// The cause of a failure or a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,9 +54,9 @@ impl Cause {
 
 /// A reason for a failure or a restart.
 ///
-/// Only the sentence is serialised: messages have the cause in an extension, and rows in a field of its own.
+/// The cause is encoded with its length, so that a node can skip a cause that it doesn't know.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "String", into = "String")]
+#[serde(from = "(String, Vec<u8>)", into = "(String, Vec<u8>)")]
 pub struct Reason {
     text: String,
     /// Its cause; `None` if it is unknown.
@@ -99,6 +99,18 @@ impl From<Reason> for String {
     }
 }
 
+impl From<(String, Vec<u8>)> for Reason {
+    fn from((text, cause): (String, Vec<u8>)) -> Self {
+        Self { text, cause: codec::decode(&cause).ok() }
+    }
+}
+
+impl From<Reason> for (String, Vec<u8>) {
+    fn from(reason: Reason) -> Self {
+        (reason.text, reason.cause.as_ref().map(codec::encode).unwrap_or_default())
+    }
+}
+
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
@@ -113,53 +125,6 @@ impl Status {
             Self::Starting | Self::Running | Self::Succeeded | Self::Stopped => None,
         }
     }
-
-    /// Completes a status from a row that an earlier version stored without a cause, by the cause that its sentence names.
-    #[must_use]
-    pub fn with_earlier_cause(self) -> Self {
-        match &self {
-            Self::Failed { reason } | Self::BackingOff { reason, .. } if reason.cause.is_none() => {
-                let cause = earlier_cause(reason.text());
-                self.with_cause(cause)
-            }
-            _ => self,
-        }
-    }
-
-    /// Returns the status with this cause, if it has a reason.
-    #[must_use]
-    pub const fn with_cause(mut self, cause: Option<Cause>) -> Self {
-        if let Self::Failed { reason } | Self::BackingOff { reason, .. } = &mut self {
-            reason.cause = cause;
-        }
-        self
-    }
-}
-
-/// Parts of the sentences that earlier versions stored for a workload that couldn't start.
-const EARLIER_REFUSALS: [&str; 10] = [
-    "cannot get image",
-    "cannot run",
-    "cannot start container",
-    "cannot start the container",
-    "does not respond as expected",
-    "gets images of other domains only from",
-    "refuses the pod",
-    "runs as root, which the pod forbids",
-    "runs containers of its own domain only",
-    "runs no sidecars",
-];
-
-/// Returns the cause in a sentence that an earlier version stored.
-fn earlier_cause(text: &str) -> Option<Cause> {
-    if text.contains("does not fit") {
-        return Some(Cause::TooLarge);
-    }
-    if EARLIER_REFUSALS.iter().any(|refusal| text.contains(refusal)) {
-        return Some(Cause::NotStarted);
-    }
-    let (_, code) = text.split_once("exited with code ")?;
-    code.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok().map(Cause::Exited)
 }
 
 #[cfg(test)]
@@ -167,13 +132,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_sentences_have_a_cause() {
-        let cause = |text: &str| Status::Failed { reason: text.into() }.with_earlier_cause().cause();
-        assert_eq!(cause("container 'a': exited with code 17"), Some(Cause::Exited(17)));
-        assert_eq!(cause("cannot get image 'web:1': no such image"), Some(Cause::NotStarted));
-        assert_eq!(cause("the workload does not fit: cpu 2 of 1"), Some(Cause::TooLarge));
-        assert_eq!(cause("something else"), None);
-        let known = Status::Failed { reason: Reason::new(Cause::Lost, "cannot get image") };
-        assert_eq!(known.clone().with_earlier_cause(), known, "a cause counts more than words");
+    fn a_cause_is_sent_with_its_sentence_and_an_unknown_one_is_left_out() {
+        for reason in [Reason::new(Cause::Exited(3), "exit"), Reason::from("exit")] {
+            assert_eq!(codec::decode(&codec::encode(&reason)), Ok(reason));
+        }
+        assert_eq!(codec::decode(&codec::encode(&("exit", vec![99u8, 7]))), Ok(Reason::from("exit")));
     }
 }

@@ -1,18 +1,21 @@
 //! The persistent data of workloads: how long it lives, what a driver reports about it, and why it may be deleted.
 
+mod status;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::Key;
+use kernel::{Key, Span};
 use serde::{Deserialize, Serialize};
 
+pub use self::status::DataStatus;
 use crate::{
     application::ApplicationName,
     burst::{ContainerSet, SpareCpu},
-    extensions::fabric_request::{ALLOWANCE, APPLICATION, BURSTABLE, DATA_FLAGS, STOP_ORDER},
     pod::MAX_CONTAINERS,
-    wire::extensions::Extensions,
     workload::LogLine,
 };
+
+crate::growing!(DataTerms, DataOptions);
 
 /// The reason for deleting persistent data. Exit codes, quotas, full disks, upgrades and restores are deliberately absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -23,6 +26,41 @@ pub enum Deletion {
     Administrator,
     /// The time that the owner was told is over.
     Expired,
+}
+
+/// The parts of a workload that stay when it is stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Keep {
+    /// Nothing: its data is deleted for this reason.
+    Nothing(Deletion),
+    /// Its data, for the stated time: persistent volumes, or its account at a service. Its owner has finished with it.
+    Data,
+    /// Its data and its stopped containers. Its owner means to come back, so the data may become overdue instead of expiring.
+    Wanted,
+    /// All that and, if it has ended, its result: the final status and the last lines of its log.
+    All,
+}
+
+impl Keep {
+    /// Returns the reason for deleting the data; `None` if it stays.
+    pub const fn deletion(self) -> Option<Deletion> {
+        match self {
+            Self::Nothing(reason) => Some(reason),
+            Self::Data | Self::Wanted | Self::All => None,
+        }
+    }
+}
+
+/// How a provider treats the data of its customer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct DataTerms {
+    /// How long it keeps the data after the contract.
+    pub kept_for: Span,
+    /// Whether it has data from before.
+    pub is_there: bool,
+    /// Whether data that its owner has not deleted becomes overdue after that time, instead of expiring.
+    pub becomes_overdue: bool,
 }
 
 /// The rules for files that a pod writes outside of the volumes that it declares.
@@ -36,7 +74,8 @@ pub enum Lifetimes {
 }
 
 /// What the owner of a workload asks of its provider. Changing these never replaces a container.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct DataOptions {
     /// The rules for files outside of declared volumes.
     pub lifetimes: Lifetimes,
@@ -56,12 +95,14 @@ pub struct DataOptions {
     /// Set if it depends on other workloads, or they depend on it.
     pub stop_order: Option<StopOrder>,
     /// Set by the provider if the owner's domain has a storage limit. It is never sent to other nodes.
+    #[serde(skip)]
     pub budget: Option<StorageBudget>,
     /// The name of its application.
     pub application: Option<ApplicationName>,
     /// The containers for which the reserved CPU is no limit.
     pub burstable: ContainerSet,
     /// Set by the provider: the CPU that these containers may use in addition. It is never sent to other nodes.
+    #[serde(skip)]
     pub spare_cpu: Option<SpareCpu>,
 }
 
@@ -119,7 +160,7 @@ pub struct PodOptions {
     /// Whether it yields to all other programs of the machine.
     pub is_guest: bool,
     /// The time that it must get to stop if its provider's cluster preempts it; `None` under a firm contract.
-    pub notice: Option<kernel::Span>,
+    pub notice: Option<Span>,
     /// Whether it has outlived an earlier run of the node, and is about to be stopped. The driver only restores its network, and
     /// starts nothing.
     pub only_reconnects: bool,
@@ -168,75 +209,6 @@ pub enum VolumeState {
     Possible,
 }
 
-impl DataOptions {
-    /// Reads the options from the extensions of a Deploy.
-    pub fn read(extensions: &Extensions) -> Self {
-        let flags = DATA_FLAGS.read(extensions).unwrap_or_default();
-        let [is_docker, resumes, expects_data, renews_images, wants_sudo, cannot_move] =
-            [1, 2, 4, 8, 16, 32].map(|flag| flags & flag != 0);
-        let lifetimes = if is_docker { Lifetimes::Docker } else { Lifetimes::Kubernetes };
-        let allowance = ALLOWANCE.read(extensions).unwrap_or_default();
-        let stop_order = STOP_ORDER.read(extensions);
-        let application = APPLICATION.read(extensions).and_then(|name| name.parse().ok());
-        Self {
-            lifetimes,
-            allowance,
-            budget: None,
-            burstable: BURSTABLE.read(extensions).unwrap_or_default(),
-            spare_cpu: None,
-            resumes,
-            expects_data,
-            renews_images,
-            wants_sudo,
-            cannot_move,
-            stop_order,
-            application,
-        }
-    }
-
-    /// Adds the options to the extensions of a Deploy.
-    pub fn write(self, extensions: &mut Extensions) {
-        let Self {
-            lifetimes,
-            allowance,
-            budget: _,
-            burstable,
-            spare_cpu: _,
-            resumes,
-            expects_data,
-            renews_images,
-            wants_sudo,
-            cannot_move,
-            stop_order,
-            application,
-        } = self;
-        let flags = [
-            (1, lifetimes == Lifetimes::Docker),
-            (2, resumes),
-            (4, expects_data),
-            (8, renews_images),
-            (16, wants_sudo),
-            (32, cannot_move),
-        ];
-        let flags: u8 = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).sum();
-        if flags > 0 {
-            DATA_FLAGS.write(extensions, &flags);
-        }
-        if allowance > 0 {
-            ALLOWANCE.write(extensions, &allowance);
-        }
-        if let Some(order) = &stop_order {
-            STOP_ORDER.write(extensions, order);
-        }
-        if !burstable.is_empty() {
-            BURSTABLE.write(extensions, &burstable);
-        }
-        if let Some(name) = application {
-            APPLICATION.write(extensions, &String::from(name));
-        }
-    }
-}
-
 impl DataReport {
     /// Returns the state of the pod's persistent volumes; `None` if there is nothing to tell.
     pub fn state(&self) -> Option<VolumeState> {
@@ -247,36 +219,5 @@ impl DataReport {
             return self.has_writable_files.then_some(VolumeState::Possible);
         }
         Some(VolumeState::Present)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_option_keeps_its_bytes() {
-        let none = DataOptions::default();
-        for (options, expected) in [
-            (none, None),
-            (DataOptions { burstable: [true, false, true].into_iter().collect(), ..none }, Some((42, vec![5]))),
-            (DataOptions { application: "ab".parse().ok(), ..none }, Some((40, b"ab".to_vec()))),
-            (DataOptions { lifetimes: Lifetimes::Docker, ..none }, Some((29, vec![1]))),
-            (DataOptions { resumes: true, ..none }, Some((29, vec![2]))),
-            (DataOptions { expects_data: true, ..none }, Some((29, vec![4]))),
-            (DataOptions { renews_images: true, resumes: true, ..none }, Some((29, vec![10]))),
-            (DataOptions { wants_sudo: true, ..none }, Some((29, vec![16]))),
-            (DataOptions { cannot_move: true, ..none }, Some((29, vec![32]))),
-            (DataOptions { allowance: 7, ..none }, Some((30, vec![0, 0, 0, 0, 0, 0, 0, 7]))),
-            (
-                DataOptions { stop_order: Some(StopOrder::new(Key([2; 16]), 2)), ..none },
-                Some((35, [vec![2; 17], vec![0; 16]].concat())),
-            ),
-        ] {
-            let mut extensions = Extensions::new();
-            options.write(&mut extensions);
-            assert_eq!(extensions, expected.into_iter().collect());
-            assert_eq!(DataOptions::read(&extensions), options);
-        }
     }
 }

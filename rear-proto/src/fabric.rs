@@ -1,50 +1,48 @@
 //! Messages between two Virtual Fabric Managers, inside a contract's encrypted channel.
 
+use std::collections::BTreeMap;
+
 use kernel::{ContractId, Digest, Resources, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    account::NamedAccount,
+    data::{DataOptions, DataStatus, DataTerms, Keep},
+    flavour::Epoch,
+    lending::NoticeCause,
+    liqo,
     refusal::Refusal,
     story::Step,
-    wire::extensions::Extensions,
-    workload::{LogLine, Status, Workload},
+    workload::{Deployment, LogLine, Status},
 };
+
+crate::growing!(FabricRequestMessage, ResourceRequest, Deploy, Undeploy, StatusUpdate, Report);
+crate::growing!(FabricResponseMessage, ResourceOffer, Undeployed);
 
 /// A request inside the channel. The channel itself identifies the contract.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct FabricRequestMessage {
     /// The request itself.
     pub request: FabricRequest,
     /// Whether the response should include the steps of a story.
     pub tell: bool,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// Shows which of two messages was sent later, and whether their sender has restarted in between. Deploy,
+    /// Undeploy, Status and Returned have a version.
+    pub version: Option<Epoch>,
 }
 
 /// The requests.
-#[allow(clippy::large_enum_variant, reason = "only a few exist at a time, and never in a collection")]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FabricRequest {
-    /// Consumer to provider: open the peering. Carries the consumer's id of the contract, for the record.
-    ResourceRequest {
-        /// The consumer's id of the contract.
-        contract: ContractId,
-    },
-    /// Consumer to provider: run this replica. Repeating the request changes nothing. See [`Workload`] for how to add
-    /// data.
-    Deploy(Workload),
+    /// Consumer to provider: open the peering.
+    ResourceRequest(ResourceRequest),
+    /// Consumer to provider: run this replica. Repeating the request only changes its options.
+    Deploy(Box<Deploy>),
     /// Consumer to provider: stop this replica. Succeeds if there is no such replica.
-    Undeploy {
-        /// The replica's name.
-        workload: String,
-    },
+    Undeploy(Undeploy),
     /// Provider to consumer: the status of a replica.
-    Status {
-        /// The replica's name.
-        workload: String,
-        /// The replica's status.
-        status: Status,
-    },
+    Status(Box<StatusUpdate>),
     /// Consumer to provider: read lines of a replica's log.
     Logs {
         /// The replica's name.
@@ -61,31 +59,86 @@ pub enum FabricRequest {
     Returned,
 }
 
+/// The request that opens a peering.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct ResourceRequest {
+    /// The consumer's id of the contract. Behind a relay, the provider has another one.
+    pub contract: ContractId,
+    /// The consumer's cluster, if it asks the provider to use Liqo for the contract.
+    pub liqo: Option<liqo::ClusterId>,
+}
+
+/// The request to run a replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Deploy {
+    /// The replica.
+    pub workload: Deployment,
+    /// The settings that can change while it runs.
+    pub options: DataOptions,
+    /// Its credentials for purchased services. The sending daemon adds them, and the receiving one takes them out, so
+    /// no manager sees them.
+    pub accounts: Vec<NamedAccount>,
+}
+
+/// The request to stop a replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Undeploy {
+    /// The replica's name.
+    pub workload: String,
+    /// The parts of it that stay.
+    pub keep: Keep,
+    /// Whether the response should have the end of its log.
+    pub wants_log: bool,
+}
+
+/// News about a replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct StatusUpdate {
+    /// The replica's name.
+    pub workload: String,
+    /// Its present state.
+    pub report: Report,
+    /// The time until the provider takes its capacity back, and its reason.
+    pub notice: Option<(Span, NoticeCause)>,
+    /// The explanation, if the machine's owner has evicted the replica.
+    pub eviction: Option<String>,
+}
+
+/// The state of a replica, as its provider reports it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Report {
+    /// The state of its program.
+    pub status: Status,
+    /// The state of its volumes, and any warnings.
+    pub data: DataStatus,
+}
+
 /// A response inside the channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct FabricResponseMessage {
     /// The response itself.
     pub answer: FabricResponse,
     /// The steps that the responder recorded, if the request asked for them.
     pub steps: Vec<Step>,
-    /// Fields added by later versions.
-    pub extensions: Extensions,
+    /// The version of a `ResourceOffer` or `Deployed`, as in a request.
+    pub version: Option<Epoch>,
 }
 
 /// The responses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FabricResponse {
     /// To `ResourceRequest`: the peering is complete.
-    ResourceOffer {
-        /// The resources that the consumer may use.
-        resources: Resources,
-        /// The drivers that the provider has.
-        runtimes: Vec<String>,
-    },
-    /// To `Deploy`: the provider has accepted the replica; its status.
-    Deployed(Status),
-    /// To `Deploy`: the provider lacks the component with this digest. The consumer must send it and repeat the
-    /// request.
+    ResourceOffer(Box<ResourceOffer>),
+    /// To `Deploy`: the provider has accepted the replica.
+    Deployed(Report),
+    /// To `Deploy`: the provider lacks the component or bundle with this digest. The consumer must send it and repeat
+    /// the request.
     Missing(Digest),
     /// To `Logs`: log lines.
     Logs {
@@ -98,4 +151,70 @@ pub enum FabricResponse {
     Done,
     /// Refused.
     Refused(Refusal),
+    /// To `Undeploy`: the replica no longer runs.
+    Undeployed(Undeployed),
+}
+
+/// The provider's confirmation that a peering is open.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct ResourceOffer {
+    /// The resources that the consumer may use.
+    pub resources: Resources,
+    /// The drivers that the provider has.
+    pub runtimes: Vec<String>,
+    /// How the provider treats data after the contract; `None` if it keeps none.
+    pub data: Option<DataTerms>,
+    /// The longest time that the provider gives a workload to shut down.
+    pub longest_grace: Span,
+    /// The time until the provider takes its capacity back, and its reason.
+    pub notice: Option<(Span, NoticeCause)>,
+    /// The answer to a consumer that has asked for Liqo.
+    pub liqo: Option<liqo::Answer>,
+}
+
+/// What a stopped replica has left.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct Undeployed {
+    /// The bytes in each volume, by its key.
+    pub used: BTreeMap<String, u64>,
+    /// The end of its log, if the consumer has asked for it.
+    pub lines: Vec<LogLine>,
+}
+
+impl FabricRequest {
+    /// Creates the request for an ordinary peering.
+    pub const fn open(contract: ContractId) -> Self {
+        Self::ResourceRequest(ResourceRequest { contract, liqo: None })
+    }
+
+    /// Creates a Deploy without accounts.
+    pub fn deploy(workload: Deployment, options: DataOptions) -> Self {
+        Self::Deploy(Box::new(Deploy { workload, options, accounts: Vec::new() }))
+    }
+
+    /// Returns it as a message with a version.
+    pub const fn versioned(self, version: Epoch) -> FabricRequestMessage {
+        FabricRequestMessage { request: self, tell: false, version: Some(version) }
+    }
+}
+
+impl From<FabricRequest> for FabricRequestMessage {
+    fn from(request: FabricRequest) -> Self {
+        Self { request, tell: false, version: None }
+    }
+}
+
+impl FabricResponse {
+    /// Returns it as a message with a version.
+    pub const fn versioned(self, version: Epoch) -> FabricResponseMessage {
+        FabricResponseMessage { answer: self, steps: Vec::new(), version: Some(version) }
+    }
+}
+
+impl From<FabricResponse> for FabricResponseMessage {
+    fn from(answer: FabricResponse) -> Self {
+        Self { answer, steps: Vec::new(), version: None }
+    }
 }

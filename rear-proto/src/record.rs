@@ -6,13 +6,11 @@
 //! The encoding has no field names, so a record's type may change only with its version. Records contain three kinds of
 //! values:
 //! - Signed values and values from other nodes, unchanged. Their types are message types, which never change either.
-//! - Types that are likely to get fields, such as intents, workloads and prices. Records have their own versions of
-//!   these types, as in [`stored`].
+//! - [Growing](crate::growing) structs, such as workloads. Old rows stay readable when they get a field.
 //! - Types that only one manager uses, such as allocations. Records contain them as they are. Such a struct may get a
 //!   field only with a new version of its record, and a test beside it checks its bytes.
 
 pub mod encrypted;
-pub mod stored;
 
 use serde::{Serialize, de::DeserializeOwned};
 

@@ -7,8 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// The most characters that [`Refusal::text`] returns of another node's text.
 const MAX_TEXT: usize = 400;
-/// The number of an [eviction](Refusal::eviction). [`Code`] reads it as `Unavailable`.
-const EVICTION: u16 = 22;
 
 /// Declares each code once: its number, its name, and a default sentence.
 macro_rules! codes {
@@ -92,6 +90,16 @@ codes! {
     UnsupportedVersion = 20, "the node does not support this protocol version";
     /// The message is malformed.
     Malformed = 21, "the message is malformed";
+    /// The machine's owner has evicted the workload. This says nothing about capacity. Relays pass the text on.
+    Evicted = 22, "the machine's owner has evicted the workload";
+}
+
+impl Code {
+    /// Returns the code that the HTTP API and the metrics show, where an eviction counts as `Unavailable`.
+    #[must_use]
+    pub const fn in_api(self) -> Self {
+        if matches!(self, Self::Evicted) { Self::Unavailable } else { self }
+    }
 }
 
 impl fmt::Display for Code {
@@ -113,16 +121,6 @@ impl Refusal {
     /// Creates a refusal with a sentence that names the object and the reason.
     pub fn new(code: Code, text: impl Into<String>) -> Self {
         Self { code: code.number(), text: text.into(), retry_after: None }
-    }
-
-    /// Creates the refusal of a workload that the machine's owner has evicted. Relays pass its text on.
-    pub fn eviction(text: impl Into<String>) -> Self {
-        Self { code: EVICTION, text: text.into(), retry_after: None }
-    }
-
-    /// Returns whether it refuses an evicted workload, and so says nothing about the provider's capacity.
-    pub const fn is_eviction(&self) -> bool {
-        self.code == EVICTION
     }
 
     /// Returns the reason's code.

@@ -1,37 +1,36 @@
 //! Workloads, as consumers send them to a provider: the image, the resources, and the permissions.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use kernel::{Digest, Resources, Span};
+use kernel::{Digest, Key, Resources, Span};
 use serde::{Deserialize, Serialize};
 
 pub use crate::cause::{Cause, Reason};
 use crate::{
-    library::{self, Reference},
+    library::Reference,
     pod::{Pod, VolumeSource},
-    wire::extensions::Extensions,
 };
 
 /// Name of the runtime for containers, in offers and selectors.
 pub const CONTAINERS: &str = "oci";
 
-/// One replica of a workload, as the consumer sends it to its provider in a
-/// [`Deploy`](crate::fabric::FabricRequest::Deploy).
-///
-/// Messages have no field names, so new data goes into an [extension](crate::extensions::fabric_request) of the request.
+/// One replica of a workload, as managers, messages and the provider's rows have it. Two deployments that differ can't
+/// share a running instance, so anything that may change while it runs belongs in its
+/// [options](crate::data::DataOptions).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Workload {
+#[serde(remote = "Self")]
+pub struct Deployment {
     /// The name from the intent, with the replica's number if there are several (`web`, `web-1`).
     pub name: String,
     /// The program to run.
-    pub image: Image,
+    pub program: Program,
     /// The resources that it may use; within the contract's partition.
     pub resources: Resources,
     /// The ports that it serves.
     pub ports: Vec<Port>,
-    /// Its arguments.
+    /// The arguments of a component or a single container. A pod has its own.
     pub args: Vec<String>,
-    /// Its environment.
+    /// The environment of a component or a single container.
     pub env: BTreeMap<String, String>,
     /// The restart policy.
     pub restart: Restart,
@@ -39,106 +38,162 @@ pub struct Workload {
     pub wall: Option<Span>,
     /// The outside hosts that it wants to reach; the provider must allow them too.
     pub reach: Vec<String>,
+    /// Whether it belongs to a batch job.
+    pub purpose: Purpose,
 }
 
-/// The program to run.
+crate::growing!(Deployment);
+
+/// What a replica runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Image {
-    /// A WebAssembly component, by digest and size.
-    Wasm {
-        /// SHA-256 digest of the component.
-        digest: Digest,
-        /// Size of the component in bytes.
-        size: u64,
-    },
-    /// A container image, by reference.
-    Oci(String),
-    /// Containers that run together: a [`Pod`] as JSON, which has its own arguments and variables.
-    Pod(String),
-    /// No program, but an [account](crate::account) at a service that the provider offers.
-    Service {
-        /// The name of the service in its offer.
-        name: String,
-        /// Fields added by later versions.
-        extensions: Extensions,
-    },
-    /// A WebAssembly component that reads files of the customer's library.
+pub enum Program {
+    /// A WebAssembly component.
     Component {
         /// SHA-256 digest of the component.
         digest: Digest,
         /// Size of the component in bytes.
         size: u64,
-        /// References to the files, by the folders at which the component finds them.
+        /// References to files of the customer's library, by the folders at which the component finds them.
         mounts: BTreeMap<String, String>,
-        /// Fields added by later versions.
-        extensions: Extensions,
+    },
+    /// A single container, by the reference of its image.
+    Container(String),
+    /// Containers that run together.
+    Pod(#[serde(with = "as_json")] Arc<Pod>),
+    /// No program, but an [account](crate::account) at a service that the provider offers.
+    Account {
+        /// The name of the service in its offer.
+        service: String,
     },
 }
 
-impl Image {
-    /// Returns the digest of the data that the provider needs besides the message: a component, or the bundle of a pod.
-    pub fn needs(&self) -> Option<Digest> {
-        match self {
-            Self::Wasm { digest, .. } | Self::Component { digest, .. } => Some(*digest),
-            Self::Oci(_) | Self::Service { .. } => None,
-            Self::Pod(text) => Pod::from_json(text).ok()?.bundle,
+/// Whether a replica belongs to a batch job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Purpose {
+    /// It runs tasks one after another. It only accepts connections that know its key.
+    Worker {
+        /// The key of its job.
+        key: Key,
+    },
+    /// It is a single task.
+    Task,
+    /// It belongs to no job.
+    Other,
+}
+
+impl Deployment {
+    /// Creates a deployment that has no resources, ports or settings, and is always restarted.
+    pub fn new(name: String, program: Program) -> Self {
+        Self {
+            name,
+            program,
+            resources: Resources::default(),
+            ports: Vec::new(),
+            args: Vec::new(),
+            env: BTreeMap::new(),
+            restart: Restart::Always,
+            wall: None,
+            reach: Vec::new(),
+            purpose: Purpose::Other,
         }
     }
 
-    /// Returns the references of a container's image, or of a pod's images and files, to the customer's library.
-    pub fn library_references(&self) -> Vec<Reference> {
-        let mut pod = match self {
-            Self::Wasm { .. } | Self::Service { .. } => return Vec::new(),
-            Self::Oci(image) => return image.parse().into_iter().collect(),
-            Self::Component { mounts, .. } => return mounts.values().filter_map(|mount| mount.parse().ok()).collect(),
-            Self::Pod(text) => Pod::from_json(text).unwrap_or_default(),
-        };
-        pod.references_mut().filter_map(|reference| reference.parse().ok()).collect()
+    /// Returns its pod, if its program is one.
+    pub fn pod(&self) -> Option<&Pod> {
+        if let Program::Pod(pod) = &self.program { Some(pod) } else { None }
     }
 
-    /// Returns the words among the runtimes of an offer that it needs besides [`Self::runtime`].
-    pub fn library_words(&self) -> Vec<&'static str> {
-        let pod = match self {
-            Self::Wasm { .. } | Self::Service { .. } => return Vec::new(),
-            Self::Component { .. } => return vec![library::FILES],
-            Self::Oci(image) => return Reference::is_one(image).then_some(library::IMAGES).into_iter().collect(),
-            Self::Pod(text) => Pod::from_json(text).unwrap_or_default(),
-        };
-        let has_image = pod.all_containers().any(|container| Reference::is_one(&container.image));
-        let has_files = pod.volumes.iter().any(|volume| matches!(volume.source, VolumeSource::Library { .. }));
-        has_image.then_some(library::IMAGES).into_iter().chain(has_files.then_some(library::FILES)).collect()
+    /// Returns whether it is a container or a pod.
+    pub const fn has_containers(&self) -> bool {
+        matches!(self.program, Program::Container(_) | Program::Pod(_))
+    }
+
+    /// Returns whether it is an account at a service.
+    pub const fn is_account(&self) -> bool {
+        matches!(self.program, Program::Account { .. })
     }
 
     /// Returns whether it is a pod with a [worker](crate::tasks).
     pub fn has_worker(&self) -> bool {
-        matches!(self, Self::Pod(text) if Pod::from_json(text).is_ok_and(|pod| pod.has_worker()))
+        self.pod().is_some_and(Pod::has_worker)
     }
 
-    /// Returns whether it is a pod whose provider needs the runtime [`COMPOSE`](crate::pod::COMPOSE).
-    pub fn needs_compose(&self) -> bool {
-        matches!(self, Self::Pod(text) if Pod::from_json(text).is_ok_and(|pod| pod.needs_compose()))
-    }
-
-    /// Returns whether it is a pod whose ports are open while it is not ready, too.
-    pub fn is_open_unready(&self) -> bool {
-        matches!(self, Self::Pod(text) if Pod::from_json(text).is_ok_and(|pod| pod.open_unready))
-    }
-
-    /// Returns whether a workload has data that survives its restarts, but not its contract.
+    /// Returns whether it declares persistent volumes.
     pub fn keeps_data(&self) -> bool {
-        match self {
-            Self::Pod(text) => Pod::from_json(text).is_ok_and(|pod| pod.keeps_data()),
-            Self::Wasm { .. } | Self::Oci(_) | Self::Service { .. } | Self::Component { .. } => false,
+        self.pod().is_some_and(Pod::keeps_data)
+    }
+
+    /// Returns whether its provider needs the runtime [`COMPOSE`](crate::pod::COMPOSE).
+    pub fn needs_compose(&self) -> bool {
+        self.pod().is_some_and(Pod::needs_compose)
+    }
+
+    /// Returns whether its ports are open while it is not ready, too.
+    pub fn is_open_unready(&self) -> bool {
+        self.pod().is_some_and(|pod| pod.open_unready)
+    }
+
+    /// Returns the name of the driver that runs it.
+    pub const fn runtime(&self) -> &'static str {
+        match self.program {
+            Program::Component { .. } => "wasm",
+            Program::Container(_) | Program::Pod(_) => CONTAINERS,
+            Program::Account { .. } => "service",
         }
     }
 
-    /// Returns the name of the driver that runs this image.
-    pub const fn runtime(&self) -> &'static str {
-        match self {
-            Self::Wasm { .. } | Self::Component { .. } => "wasm",
-            Self::Oci(_) | Self::Pod(_) => CONTAINERS,
-            Self::Service { .. } => "service",
+    /// Returns the digest of what the provider needs besides the deployment: a component, or the bundle of a pod.
+    pub fn needs(&self) -> Option<Digest> {
+        match &self.program {
+            Program::Component { digest, .. } => Some(*digest),
+            Program::Pod(pod) => pod.bundle,
+            Program::Container(_) | Program::Account { .. } => None,
         }
+    }
+
+    /// Returns the references of its images and files to its owner's library.
+    pub fn library_references(&self) -> Vec<Reference> {
+        self.program.library_references()
+    }
+}
+
+impl Program {
+    /// Returns the references of its images and files to its owner's library.
+    pub fn library_references(&self) -> Vec<Reference> {
+        let references: Vec<&String> = match self {
+            Self::Component { mounts, .. } => mounts.values().collect(),
+            Self::Container(image) => vec![image],
+            Self::Pod(pod) => {
+                let mut references: Vec<_> = pod.all_containers().map(|container| &container.image).collect();
+                for volume in &pod.volumes {
+                    if let VolumeSource::Library { reference } = &volume.source {
+                        references.push(reference);
+                    }
+                }
+                references.retain(|reference| Reference::is_one(reference));
+                references
+            }
+            Self::Account { .. } => Vec::new(),
+        };
+        references.into_iter().filter_map(|reference| reference.parse().ok()).collect()
+    }
+}
+
+/// Encodes a pod as a JSON text, because most of its fields are optional. Decoding doesn't check the pod, so that the
+/// rows of earlier releases stay readable.
+mod as_json {
+    use std::sync::Arc;
+
+    use serde::{Deserialize, Deserializer, Serializer, de::Error as _};
+
+    use crate::pod::Pod;
+
+    pub(super) fn serialize<S: Serializer>(pod: &Arc<Pod>, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&pod.to_json())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Pod>, D::Error> {
+        serde_json::from_str(&String::deserialize(deserializer)?).map(Arc::new).map_err(D::Error::custom)
     }
 }
 

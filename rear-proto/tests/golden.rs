@@ -136,18 +136,18 @@ fn the_text_of_a_partner_token_never_changes() {
 fn numbers_of_refusals_and_variants_never_move() {
     let codes: Vec<_> = Code::ALL.iter().map(|code| (code.number(), code.name())).collect();
     assert_eq!(codes.first(), Some(&(1, "NotFound")));
-    assert_eq!(codes.last(), Some(&(21, "Malformed")));
+    assert_eq!(codes.last(), Some(&(22, "Evicted")));
     assert!(codes.is_sorted_by(|a, b| a.0 + 1 == b.0));
     // Each sample begins with the number of its variant.
     let first = |request: &Request| codec::encode(request)[0];
     assert_eq!(
         requests().iter().map(|(_, request)| first(request)).collect::<Vec<_>>(),
-        [0, 0, 1, 2, 2, 2, 3, 4, 5, 6, 7, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17]
+        [0, 0, 1, 2, 2, 2, 3, 4, 5, 6, 7, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18]
     );
     let first = |answer: &Response| codec::encode(answer)[0];
     assert_eq!(
         answers().iter().map(|(_, answer)| first(answer)).collect::<Vec<_>>(),
-        [0, 1, 2, 3, 4, 4, 5, 6, 7, 8, 8, 4, 9, 10, 11, 12, 13, 14]
+        [0, 1, 2, 3, 4, 4, 5, 6, 7, 8, 8, 4, 9, 10, 11, 12, 13, 14, 15]
     );
 }
 

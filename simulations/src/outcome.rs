@@ -149,7 +149,8 @@ pub const fn is_intent_refused(reason: Code) -> bool {
         | Code::NotShared
         | Code::QuotaExceeded
         | Code::Storage
-        | Code::Overloaded => true,
+        | Code::Overloaded
+        | Code::Evicted => true,
         Code::NotAMember
         | Code::Expired
         | Code::Closed

@@ -111,9 +111,8 @@ impl Config {
 
     /// Returns the grace period of a workload, before its provider's limit applies.
     pub(crate) fn grace_of(&self, workload: &Deployment, lifetimes: Lifetimes) -> Span {
-        let stated = match workload.program() {
+        let stated = match &workload.program {
             Program::Pod(pod) => pod.grace(),
-            Program::InvalidPod(_) => None,
             Program::Component { .. } | Program::Container(_) | Program::Account { .. } => return self.usual_grace(),
         };
         match stated {

@@ -3,14 +3,16 @@
 
 use kernel::{ContractId, Digest, Rng, Span, Ticket, Time, Timers};
 use manager_messages::ToNetwork;
-use rear_proto::{Code, Refusal, Trace};
+use rear_proto::{
+    Code, Refusal, Trace,
+    fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
+};
 
 use crate::{
     messages::Effect,
     pending_requests::{PendingRequests, Purpose},
     timers::Timer,
     version_clock::VersionClock,
-    wire::{Request, Response},
 };
 
 pub(crate) struct Context<'a> {
@@ -32,12 +34,12 @@ impl Context<'_> {
         &mut self,
         contract: ContractId,
         purpose: Purpose,
-        request: Request,
+        request: impl Into<FabricRequestMessage>,
         deadline: Span,
         trace: Trace,
     ) -> u64 {
         let id = self.requests.add(purpose);
-        let mut message = Box::new(request.encode());
+        let mut message = Box::new(request.into());
         message.tell = matches!(trace, Trace::Own(_));
         self.emit(Effect::Send { id, contract, message, deadline, trace });
         id
@@ -50,11 +52,11 @@ impl Context<'_> {
         id
     }
 
-    pub(crate) fn respond(&mut self, ticket: Ticket, response: Response) {
-        self.emit(Effect::Reply { ticket, response: Box::new(response.encode()) });
+    pub(crate) fn respond(&mut self, ticket: Ticket, response: impl Into<FabricResponseMessage>) {
+        self.emit(Effect::Reply { ticket, response: Box::new(response.into()) });
     }
 
     pub(crate) fn refuse(&mut self, ticket: Ticket, code: Code, text: impl Into<String>) {
-        self.respond(ticket, Response::Refused(Refusal::new(code, text)));
+        self.respond(ticket, FabricResponse::Refused(Refusal::new(code, text)));
     }
 }

@@ -51,12 +51,10 @@
 //! | `consumer.rs` | the part that opens peerings, and deploys and stops this node's replicas |
 //! | `provider.rs` | the part that runs workloads, for customers and for the consumer on this node |
 //! | `replicas.rs` | the consumer's replicas, to which both parts report |
-//! | `wire.rs` | the requests and responses between two nodes, and their encoding |
 
 pub mod config;
 mod consumer;
 mod context;
-mod data_status;
 mod last_lines;
 mod manager;
 pub mod messages;
@@ -67,7 +65,6 @@ mod shutdown;
 mod timers;
 mod version_clock;
 mod view;
-mod wire;
 
 pub use config::Config;
 pub use consumer::Consumer;

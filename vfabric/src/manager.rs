@@ -2,7 +2,11 @@
 
 use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, Rng, Ticket, Time, Timers, Wake};
 use manager_messages::{DataTerms, Keep, ToVfabric};
-use rear_proto::{Code, RecordError, Refusal, Table, Trace, local::Placement};
+use rear_proto::{
+    Code, RecordError, Refusal, Table, Trace,
+    fabric::{Deploy, FabricRequest, FabricRequestMessage, FabricResponse, Undeploy},
+    local::Placement,
+};
 
 use crate::{
     config::Config,
@@ -14,7 +18,6 @@ use crate::{
     timers::Timer,
     version_clock::VersionClock,
     view::PeeringView,
-    wire::{Request, Response},
 };
 
 /// Manages peerings and the lifecycle of workloads.
@@ -175,9 +178,8 @@ impl Parts {
                 }
             }
             ToVfabric::Received { ticket, contract, peer, message, trace } => {
-                let request = Request::decode(*message);
-                if let Err(refusal) = self.handle_request(cx, ticket, contract, peer, request, trace) {
-                    cx.respond(ticket, Response::Refused(refusal));
+                if let Err(refusal) = self.handle_request(cx, ticket, contract, peer, *message, trace) {
+                    cx.respond(ticket, FabricResponse::Refused(refusal));
                 }
             }
             ToVfabric::Response { id, response } => self.handle_response(cx, id, response.into()),
@@ -195,40 +197,40 @@ impl Parts {
         ticket: Ticket,
         contract: ContractId,
         peer: NodeId,
-        request: Request,
+        message: FabricRequestMessage,
         trace: Trace,
     ) -> Result<(), Refusal> {
         let Self { consumer, provider } = self;
         // Any request shows that the remote party is alive, even if the request is then refused.
         consumer.heard(cx, contract);
 
+        let FabricRequestMessage { request, version, .. } = message;
         match request {
-            Request::Open { contract: _ } => provider.serve_open(cx, ticket, contract, peer, trace),
-            Request::Deploy { workload, options, version } => {
-                provider.serve_deploy(cx, ticket, contract, workload, options, version)?;
+            FabricRequest::ResourceRequest(_) => provider.serve_open(cx, ticket, contract, peer, trace),
+            FabricRequest::Deploy(deploy) => {
+                let Deploy { workload, options, .. } = *deploy;
+                provider.serve_deploy(cx, ticket, contract, Box::new(workload), options, version)?;
             }
-            Request::Undeploy { workload, keep, wants_log, version } => {
+            FabricRequest::Undeploy(Undeploy { workload, keep, wants_log }) => {
                 if wants_log {
                     provider.expect_stopped_log(contract, &workload)?;
                 }
                 provider.serve_undeploy(cx, ticket, contract, &workload, keep, version)?;
             }
-            Request::Logs { workload, from, wait } => {
+            FabricRequest::Logs { workload, from, wait } => {
                 provider.serve_logs(cx, ticket, contract, workload, from, wait)?
             }
-            Request::Status { workload, report, notice, eviction } => {
-                consumer.handle_provider_status(cx, ticket, contract, &workload, report, notice, eviction)?;
-            }
-            Request::Restarted { version } => {
+            FabricRequest::Status(update) => consumer.handle_provider_status(cx, ticket, contract, *update, version)?,
+            FabricRequest::Returned => {
                 consumer.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts))?;
             }
-            Request::Close => {
+            FabricRequest::Close => {
                 // Either party may send a Close.
                 let is_consumer = consumer.handle_close(cx, contract);
                 if !is_consumer {
                     provider.serve_close(cx, contract);
                 }
-                cx.respond(ticket, Response::DONE);
+                cx.respond(ticket, FabricResponse::Done);
             }
         }
         Ok(())

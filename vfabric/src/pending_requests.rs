@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, RequestId, Span, Ticket, Time};
-use rear_proto::{Code, Refusal, fabric::FabricResponseMessage};
+use rear_proto::{
+    Code, Epoch, Refusal,
+    fabric::{FabricResponse, FabricResponseMessage},
+};
 
-use crate::{messages::Instance, wire::Response};
+use crate::messages::Instance;
 
 /// Requests that wait for a response.
 #[derive(Debug, Default)]
@@ -70,8 +73,8 @@ pub(crate) fn lost_at(now: Time, deadline: Span) -> Time {
 /// The result of a request to a remote party.
 #[derive(Debug)]
 pub(crate) enum RequestResult {
-    /// The remote party responded.
-    Answer(Response),
+    /// The remote party responded, with the version of its response if that has one.
+    Answer(FabricResponse, Option<Epoch>),
     /// The remote party refused.
     Refused(Refusal),
     /// No response came. The refusal was made by this node, to describe the failure.
@@ -80,9 +83,9 @@ pub(crate) enum RequestResult {
 
 impl From<Result<FabricResponseMessage, Refusal>> for RequestResult {
     fn from(response: Result<FabricResponseMessage, Refusal>) -> Self {
-        match response.map(Response::decode) {
-            Ok(Response::Refused(refusal)) => Self::Refused(refusal),
-            Ok(response) => Self::Answer(response),
+        match response {
+            Ok(FabricResponseMessage { answer: FabricResponse::Refused(refusal), .. }) => Self::Refused(refusal),
+            Ok(FabricResponseMessage { answer, version, .. }) => Self::Answer(answer, version),
             Err(refusal) => Self::NoResponse(refusal),
         }
     }

@@ -7,14 +7,13 @@ use kernel::RequestId;
 use manager_messages::{Deployment, ToOrchestrator};
 use rear_proto::{
     Epoch,
-    data::DataOptions,
+    data::{DataOptions, DataStatus},
     local::Placement,
     workload::{LogLine, Reason, Status},
 };
 
 use crate::{
     context::Context,
-    data_status::DataStatus,
     last_lines::{LogTail, Part, TailReader},
     messages::{Effect, Instance, Target},
     timers::{Timer, Tries},

@@ -1,7 +1,7 @@
 //! The version clock: tells which of two messages was sent later, even if it arrives first.
 //!
-//! Each manager gives its decisions a version, made of its number of starts and a counter. A message carries the
-//! version in its extensions. A message without one is always accepted.
+//! Each manager gives its decisions a version, made of its number of starts and a counter. A message without a
+//! version is always accepted.
 
 use rear_proto::Epoch;
 

@@ -6,7 +6,7 @@ use kernel::{AllocationId, ContractId, Manager as _, RequestId, Rng, Span, Ticke
 use manager_messages::{FoundContract, ToContract, ToNetwork, ToRear, ToVfabric};
 use proptest::prelude::*;
 use rear_proto::{
-    Code, Extensions, Refusal, Trace,
+    Code, Refusal, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     local::Placement,
     workload::Status,
@@ -31,8 +31,8 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
     let statuses = [Status::Starting, Status::Running, Status::Stopped, Status::Failed { reason: "x".into() }];
     let status = statuses[usize::from(b) % 4].clone();
     let request_input = |request| {
-        let extensions = if n < 2 { Extensions::new() } else { version(1, n) };
-        let message = Box::new(FabricRequestMessage { request, tell: false, extensions });
+        let version = if n < 2 { None } else { version(1, n) };
+        let message = Box::new(FabricRequestMessage { request, tell: false, version });
         Input::Manager(ToVfabric::Received {
             ticket: Ticket(ticket),
             contract,
@@ -42,7 +42,7 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
         })
     };
     let response_input = |answer| {
-        let response = FabricResponseMessage { answer, steps: Vec::new(), extensions: version(1, n) };
+        let response = FabricResponseMessage { answer, steps: Vec::new(), version: version(1, n) };
         Input::Manager(ToVfabric::Response { id, response: Ok(response) })
     };
     match what {
@@ -70,19 +70,19 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
             options: Default::default(),
             request,
             on,
-            workload: Box::new(workload(&name).into()),
+            workload: Box::new(workload(&name)),
         }),
         7 => Input::Manager(ToVfabric::Undeploy { request, on, workload: name, keep: DELETE }),
         8 => Input::Logs { ticket: Ticket(ticket), request, from: 0, wait: Span::secs(n) },
-        9 | 10 => request_input(FabricRequest::ResourceRequest { contract }),
-        11 | 12 => request_input(FabricRequest::Deploy(workload(&name))),
-        13 => request_input(FabricRequest::Undeploy { workload: name }),
-        14 => request_input(FabricRequest::Status { workload: name, status }),
+        9 | 10 => request_input(FabricRequest::open(contract)),
+        11 | 12 => request_input(deploy_request(workload(&name))),
+        13 => request_input(undeploy_request(&name)),
+        14 => request_input(status_request(&name, status)),
         15 => request_input(FabricRequest::Logs { workload: name, from: 0, wait: Span::secs(n) }),
         16 => request_input(FabricRequest::Close),
         17 => response_input(FabricResponse::Done),
         18 => response_input(offer()),
-        19 => response_input(FabricResponse::Deployed(status)),
+        19 => response_input(deployed(status)),
         20 => response_input(FabricResponse::Missing(DIGEST)),
         21 => Input::Manager(ToVfabric::Response { id, response: Err(Refusal::from(Code::Timeout)) }),
         22 => response_input(FabricResponse::Refused(Refusal::from(Code::ALL[usize::from(b) * 5]))),

@@ -4,7 +4,7 @@ use kernel::{Digest, Manager as _, NodeId, Span, Ticket};
 use manager_messages::{ToOrchestrator, ToVfabric};
 use rear_proto::{
     Code,
-    fabric::{FabricRequest, FabricResponse},
+    fabric::{FabricRequest, FabricResponse, Undeployed},
     workload::{Cause, Reason, Status},
 };
 use vfabric::{Effect, Input, PeeringState};
@@ -20,7 +20,7 @@ fn running() -> ManagerTest {
     let mut test = ManagerTest::consumer();
     test.on(deploy(THERE), &["send Deploy web"]).responds_with(
         "Deploy",
-        FabricResponse::Deployed(Status::Running),
+        deployed(Status::Running),
         version(1, 5),
         &["status 7 Running", "expose 7 http 80 of web there"],
     );
@@ -32,7 +32,7 @@ fn backing_off() -> Status {
 }
 
 fn status_report(status: Status) -> FabricRequest {
-    FabricRequest::Status { workload: "web".to_owned(), status }
+    status_request("web", status)
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn missing_component_is_sent_and_deploy_retried() {
         .on(deploy(THERE), &["send Deploy web"])
         .responds("Deploy", FabricResponse::Missing(DIGEST), &["send component 0505"])
         .responds("Ship", FabricResponse::Done, &["send Deploy web"])
-        .responds("Deploy", FabricResponse::Deployed(Status::Starting), &["status 7 Starting"]);
+        .responds("Deploy", deployed(Status::Starting), &["status 7 Starting"]);
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn reconnected_provider_gets_all_deploys_again() {
         .on(reconnected(), &["send ResourceRequest"])
         .on(reconnected(), &[])
         .responds("ResourceRequest", offer(), &["send Deploy web"])
-        .responds_with("Deploy", FabricResponse::Deployed(Status::Starting), version(2, 1), &["status 7 Starting"])
+        .responds_with("Deploy", deployed(Status::Starting), version(2, 1), &["status 7 Starting"])
         .receives_with(status_report(Status::Running), version(2, 2), &["status 7 Running", "reply 1 done"]);
 }
 
@@ -242,7 +242,7 @@ fn short_relay_outage_loses_nothing() {
         options: Default::default(),
         request: kernel::RequestId(8),
         on: THERE,
-        workload: Box::new(workload("api").into()),
+        workload: Box::new(workload("api")),
     });
     test.on(next, &["send Deploy api"]);
     // A relay is down. Its own refusals do not count as the provider's.
@@ -251,11 +251,7 @@ fn short_relay_outage_loses_nothing() {
         test.on(Input::Manager(ToVfabric::Response { id, response: Err(code.into()) }), &[]);
         assert_eq!(test.next_effects(), ["send Deploy api"], "{code}");
     }
-    test.responds(
-        "Deploy",
-        FabricResponse::Deployed(Status::Running),
-        &["status 8 Running", "expose 8 http 80 of api there"],
-    );
+    test.responds("Deploy", deployed(Status::Running), &["status 8 Running", "expose 8 http 80 of api there"]);
     assert_eq!(test.manager.peerings().next().unwrap().state, PeeringState::Open);
 }
 
@@ -275,7 +271,7 @@ fn lost_component_is_resent() {
     }
     test.responds("Deploy", FabricResponse::Missing(DIGEST), &["send component 0505"])
         .responds("Ship", FabricResponse::Done, &["send Deploy web"])
-        .responds("Deploy", FabricResponse::Deployed(Status::Starting), &["status 7 Starting"]);
+        .responds("Deploy", deployed(Status::Starting), &["status 7 Starting"]);
 }
 
 #[test]
@@ -314,7 +310,7 @@ fn deploy_waits_for_room_being_freed() {
         options: Default::default(),
         request: kernel::RequestId(8),
         on: THERE,
-        workload: Box::new(workload("api").into()),
+        workload: Box::new(workload("api")),
     });
     test.on(next, &["send Deploy api"]).refuses("Deploy", Code::TooLarge, &[]);
     assert_eq!(test.next_effects(), ["send Deploy api"]);
@@ -386,8 +382,8 @@ fn consumer_refuses_provider_requests() {
             "reply {ticket} Closed: the connection (peering) for contract {CONTRACT} is not open; send ResourceRequest first"
         )
     };
-    test.receives(FabricRequest::Deploy(workload("evil")), &[&closed(1)])
-        .receives(FabricRequest::Undeploy { workload: "web".into() }, &[&closed(2)])
+    test.receives(deploy_request(workload("evil")), &[&closed(1)])
+        .receives(undeploy_request("web"), &[&closed(2)])
         .receives(FabricRequest::Logs { workload: "web".into(), from: 0, wait: Span::ZERO }, &[&closed(3)])
         .receives(FabricRequest::Close, &["unpeered Closed", "reply 4 done"]);
 }
@@ -407,9 +403,7 @@ fn cause_of_a_failure_counts_whatever_its_wording_is() {
     for text in ["no such picture", "exited with code 3", "the workload does not fit", ""] {
         let mut test = running();
         let status = Status::Failed { reason: Reason::new(Cause::NotStarted, text) };
-        let mut extensions = version(1, 6);
-        status.write_cause(&mut extensions);
-        let input = test.request_input(status_report(Status::Failed { reason: text.into() }), extensions);
+        let input = test.request_input(status_report(status), version(1, 6));
         let mut out = Vec::new();
         test.manager.handle(test.now, input, &mut out);
         let reported = out.iter().find_map(|effect| match effect {
@@ -424,12 +418,8 @@ fn cause_of_a_failure_counts_whatever_its_wording_is() {
 fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
     let request = kernel::RequestId(8);
     let mut test = running();
-    let second = ToVfabric::Deploy {
-        options: Default::default(),
-        request,
-        on: THERE,
-        workload: Box::new(workload("web").into()),
-    };
+    let second =
+        ToVfabric::Deploy { options: Default::default(), request, on: THERE, workload: Box::new(workload("web")) };
     let refused = [
         "status 8 Failed: another replica named 'web' is already deployed on the same reserved capacity",
         "last lines 8 0",
@@ -450,6 +440,7 @@ fn stopping_replica_has_a_log_whose_end_comes_with_the_confirmation() {
     test.effects_of(undeploy(THERE));
     let logs = Input::Logs { ticket: kernel::Ticket(9), request: kernel::RequestId(7), from: 3, wait: Span::ZERO };
     test.on(logs, &["send Logs web from 3"]);
-    let confirmation = FabricResponse::Logs { lines: vec![line(3), line(4)], next: 5 };
+    let confirmation =
+        FabricResponse::Undeployed(Undeployed { lines: vec![line(3), line(4)], ..Undeployed::default() });
     test.responds("Undeploy", confirmation, &["last lines 7 2", "undeployed 7"]);
 }

@@ -3,13 +3,12 @@
 use kernel::Span;
 use manager_messages::{FoundContract, Keep, LeftData, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
-    Extensions, Trace,
+    Trace,
     data::{DataOptions, DataReport, Deletion, Lifetimes, PodOptions, VolumeState},
-    extensions::{fabric_request, resource_offer},
-    fabric::{FabricRequest, FabricResponse},
+    fabric::{FabricRequest, FabricResponse, ResourceOffer, Undeploy},
     local::Placement,
     pod::{Container, Pod},
-    workload::{Image, Restart, Status, Workload},
+    workload::{Deployment, Program, Restart, Status},
 };
 use vfabric::{
     Config, Effect, Input, ProgramState,
@@ -30,9 +29,9 @@ fn with_containers() -> Config {
 }
 
 /// A pod that declares no volumes.
-fn pod(grace_seconds: Option<u32>) -> Workload {
+fn pod(grace_seconds: Option<u32>) -> Deployment {
     let pod = Pod::single(Container { name: "web".to_owned(), image: "web".to_owned(), ..Container::default() });
-    Workload { image: Image::Pod(Pod { grace_seconds, ..pod }.to_json()), ..workload("web") }
+    Deployment { program: Program::Pod(Pod { grace_seconds, ..pod }.into()), ..workload("web") }
 }
 
 fn docker(allowance: u64) -> DataOptions {
@@ -41,8 +40,8 @@ fn docker(allowance: u64) -> DataOptions {
     options
 }
 
-fn deploy_with(on: Placement, workload: Workload, options: DataOptions) -> Input {
-    Input::Manager(ToVfabric::Deploy { request: WEB, on, workload: Box::new(workload.into()), options })
+fn deploy_with(on: Placement, workload: Deployment, options: DataOptions) -> Input {
+    Input::Manager(ToVfabric::Deploy { request: WEB, on, workload: Box::new(workload), options })
 }
 
 fn clear_with(keep: Keep) -> Input {
@@ -72,9 +71,7 @@ fn left(test: &ManagerTest) -> Option<LeftData> {
 /// A provider that runs a customer's pod, whose image has these volumes.
 fn hosting(volumes: &[&str]) -> ManagerTest {
     let mut test = ManagerTest::provider_with(with_containers());
-    let mut extensions = Extensions::new();
-    docker(0).write(&mut extensions);
-    let deploy = test.request_input(FabricRequest::Deploy(pod(None)), extensions);
+    let deploy = test.request_input(FabricRequest::deploy(pod(None), docker(0)), None);
     for input in [deploy, data(report(volumes, 0)), status("web", Status::Running)] {
         test.effects_of(input);
     }
@@ -107,29 +104,26 @@ fn deletion_during_a_stop_follows_it() {
 #[test]
 fn contract_without_capacity_deletes_data_and_runs_nothing() {
     let mut test = hosting(&["a"]);
-    test.restart().effects_of_request(FabricRequest::ResourceRequest { contract: CONTRACT });
+    test.restart().effects_of_request(FabricRequest::open(CONTRACT));
     let found = test.looked_up(Some(FoundContract { partition: resources(0), ..signed() }));
     test.effects_of(found);
     let allocation = ALLOCATION;
     let kept_for = Span::secs(1);
     let trace = Trace::None;
     test.effects_of(Input::Manager(ToVfabric::Activated { allocation, kept_for, becomes_overdue: false, trace }));
-    let unlimited = Workload { resources: resources(0), ..pod(None) };
+    let unlimited = Deployment { resources: resources(0), ..pod(None) };
     assert!(
-        test.effects_of_request(FabricRequest::Deploy(unlimited))
-            .concat()
-            .contains("can only be used to read or delete data")
+        test.effects_of_request(deploy_request(unlimited)).concat().contains("can only be used to read or delete data")
     );
-    test.receives(FabricRequest::Undeploy { workload: "web".to_owned() }, &["stop web in 10s"]);
+    test.receives(undeploy_request("web"), &["stop web in 10s"]);
     assert_eq!(stopped(&test), Some(DELETE));
 }
 
 #[test]
 fn owners_decision_outlasts_the_contract_and_a_restart() {
-    for (flags, keep) in [(&[5][..], Keep::Data), (&[5, 28], Keep::Wanted)] {
+    for (sent, keep) in [(Keep::Data, Keep::Data), (Keep::Wanted, Keep::Wanted), (Keep::All, Keep::Wanted)] {
         let mut test = hosting(&["a"]);
-        let flags = flags.iter().map(|number| (*number, Vec::new())).collect();
-        test.receives_with(FabricRequest::Undeploy { workload: "web".to_owned() }, flags, &["stop web in 10s"]);
+        test.receives(undeploy_keeping("web", sent), &["stop web in 10s"]);
         test.effects_of(gone_with(&["a"]));
         assert_eq!(stopped(test.restart().on(clear_with(Keep::All), &["stop web in 10s"])), Some(keep));
         test.effects_of(gone_with(&["a"]));
@@ -140,7 +134,7 @@ fn owners_decision_outlasts_the_contract_and_a_restart() {
 #[test]
 fn results_of_a_stopped_worker_are_wanted() {
     let container = Container { name: "web".to_owned(), image: "web".to_owned(), worker: true, ..Container::default() };
-    let worker = Workload { image: Image::Pod(Pod::single(container).to_json()), ..workload("web") };
+    let worker = Deployment { program: Program::Pod(Pod::single(container).into()), ..workload("web") };
     let mut test = ManagerTest::with(Config {
         runtimes: vec!["oci".to_owned(), rear_proto::tasks::WORKERS.to_owned()],
         ..config()
@@ -174,11 +168,11 @@ fn customer_learns_of_missing_volumes_although_the_status_is_the_same() {
 
     let mut consumer = ManagerTest::consumer();
     consumer.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
-    let report = consumer.request_input(message.request.clone(), message.extensions);
+    let report = consumer.request_input(message.request.clone(), message.version);
     assert_eq!(consumer.effects_of(report)[..2], ["volumes Missing", "status 7 Running"]);
-    let mut outdated = version(0, 1);
-    fabric_request::VOLUMES.write(&mut outdated, &VolumeState::Present);
-    consumer.receives_with(message.request, outdated, &["reply 2 done"]);
+    let FabricRequest::Status(mut outdated) = message.request else { panic!("expected a status") };
+    outdated.report.data.state = Some(VolumeState::Present);
+    consumer.receives_with(FabricRequest::Status(outdated), version(0, 1), &["reply 2 done"]);
 }
 
 #[test]
@@ -227,7 +221,7 @@ fn workload_that_resumes_runs_again_after_a_restart_of_its_node() {
         let mut test = ManagerTest::with(with_containers());
         let mut options = docker(0);
         options.resumes = resumes;
-        let deploy = || deploy_with(HERE, Workload { restart: Restart::Never, ..pod(None) }, options);
+        let deploy = || deploy_with(HERE, Deployment { restart: Restart::Never, ..pod(None) }, options);
         test.effects_of(deploy());
         test.restart().effects_of(deploy());
         assert_eq!(started(&test).is_some(), resumes);
@@ -237,9 +231,9 @@ fn workload_that_resumes_runs_again_after_a_restart_of_its_node() {
 #[test]
 fn log_of_a_workload_that_ended_with_its_contract_awaits_the_owner() {
     for restart in [Restart::OnFailure, Restart::Never] {
-        let job = Workload { restart, ports: Vec::new(), ..pod(None) };
+        let job = Deployment { restart, ports: Vec::new(), ..pod(None) };
         let mut test = ManagerTest::provider_with(with_containers());
-        test.effects_of_request(FabricRequest::Deploy(job.clone()));
+        test.effects_of_request(deploy_request(job.clone()));
         let lines = Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] });
         for input in [status("web", Status::Running), closed(), lines, gone("web"), clear_with(Keep::All)] {
             test.effects_of(input);
@@ -270,15 +264,14 @@ fn grace_periods_of_minutes_are_honoured_up_to_the_limit() {
 #[test]
 fn consumer_reports_the_limit_and_waits_for_a_long_stop() {
     let mut test = ManagerTest::new();
-    let mut extensions = Extensions::new();
     let limit = Span::secs(120);
-    resource_offer::LONGEST_GRACE.write(&mut extensions, &limit);
+    let offer = FabricResponse::ResourceOffer(Box::new(ResourceOffer { longest_grace: limit, ..Default::default() }));
     test.effects_of(peer());
-    test.responds_with("ResourceRequest", offer(), extensions, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
+    test.responds("ResourceRequest", offer, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
     test.on(deploy_with(THERE, pod(Some(300)), docker(0)), &["send Deploy web"]);
     let reported = effect!(test, Effect::Orchestrator(ToOrchestrator::Terms { longest_grace, .. }) => *longest_grace);
     assert_eq!(reported, Some(limit));
-    test.responds("Deploy", FabricResponse::Deployed(Status::Starting), &["status 7 Starting"]);
+    test.responds("Deploy", deployed(Status::Starting), &["status 7 Starting"]);
     test.effects_of(undeploy(THERE));
     assert!(!test.advance(limit).contains(&"undeployed 7".to_owned()));
     assert!(test.advance(Span::secs(5)).contains(&"undeployed 7".to_owned()));
@@ -305,7 +298,7 @@ fn measured(bytes: u64) -> Input {
 #[test]
 fn notable_use_and_warnings_reach_the_owner() {
     let mut provider = ManagerTest::provider_with(with_containers());
-    provider.effects_of_request(FabricRequest::Deploy(pod(None)));
+    provider.effects_of_request(deploy_request(pod(None)));
     provider.effects_of(status("web", Status::Running));
     provider.on(data(using(1000)), &["store web", "send Status web Running"]).on(data(using(1005)), &[]);
     let mut warned = using(1005);
@@ -316,7 +309,7 @@ fn notable_use_and_warnings_reach_the_owner() {
 
     let mut consumer = ManagerTest::consumer();
     consumer.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
-    let report = consumer.request_input(message.request, message.extensions);
+    let report = consumer.request_input(message.request, message.version);
     assert_eq!(consumer.effects_of(report)[..3], ["volumes Present", "used [1005]", "7 warnings"]);
 }
 
@@ -363,19 +356,19 @@ fn the_owner_learns_how_much_a_stopped_workload_has_left() {
     own.on(measured(70), &["used [70]", "store web", "undeployed 7"]);
 
     let mut provider = ManagerTest::provider_with(with_containers());
-    provider.effects_of_request(FabricRequest::Deploy(pod(None)));
+    provider.effects_of_request(deploy_request(pod(None)));
     provider.effects_of(status("web", Status::Running));
     let mut consumer = ManagerTest::consumer();
     consumer.effects_of(stop(THERE));
     let message = effect!(consumer, Effect::Send { message, .. } => (**message).clone()).unwrap();
-    let request = provider.request_input(message.request.clone(), message.extensions.clone());
+    let request = provider.request_input(message.request.clone(), message.version);
     provider.effects_of(request);
     provider.effects_of(measured(70));
     let done = effect!(provider, Effect::Reply { response, .. } => (**response).clone()).unwrap();
-    let repeated = provider.request_input(message.request, message.extensions);
+    let repeated = provider.request_input(message.request, message.version);
     provider.effects_of(repeated);
     assert_eq!(effect!(provider, Effect::Reply { response, .. } => (**response).clone()), Some(done.clone()));
-    consumer.responds_with("Undeploy", done.answer, done.extensions, &["used [70]", "undeployed 7"]);
+    consumer.responds_with("Undeploy", done.answer, done.version, &["used [70]", "undeployed 7"]);
 }
 
 #[test]
@@ -418,17 +411,17 @@ fn program_keeps_its_name_and_age_across_a_restart_but_not_across_a_stop() {
 
 #[test]
 fn each_undeploy_that_wants_the_log_gets_its_end_until_the_next_start() {
-    let undeploy = FabricRequest::Undeploy { workload: "web".to_owned() };
-    let wants_log = rear_proto::Extensions::from([(43, Vec::new())]);
+    let undeploy = undeploy_request("web");
+    let wants_log = FabricRequest::Undeploy(Undeploy { workload: "web".to_owned(), keep: DELETE, wants_log: true });
     let lines = Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] });
     let mut test = ManagerTest::hosting();
-    test.receives_with(undeploy.clone(), wants_log.clone(), &["stop web in 10s"])
+    test.receives(wants_log.clone(), &["stop web in 10s"])
         .on(lines.clone(), &[])
         .on(gone("web"), &["reply 3 1 lines, next 5"])
-        .receives_with(undeploy.clone(), wants_log, &["reply 4 1 lines, next 5"]);
+        .receives(wants_log, &["reply 4 1 lines, next 5"]);
 
     // This time, the consumer doesn't ask for the log.
-    test.effects_of_request(FabricRequest::Deploy(workload("web")));
+    test.effects_of_request(deploy_request(workload("web")));
     test.effects_of(status("web", Status::Running));
     test.receives(undeploy, &["stop web in 10s"]).on(lines, &[]).on(gone("web"), &["reply 6 done"]);
 }
@@ -437,15 +430,10 @@ fn each_undeploy_that_wants_the_log_gets_its_end_until_the_next_start() {
 fn log_that_nobody_has_asked_for_at_the_stop_begins_the_next_run() {
     for is_asked_for in [false, true] {
         let mut test = ManagerTest::provider_with(with_containers());
-        test.effects_of_request(FabricRequest::Deploy(pod(None)));
+        test.effects_of_request(deploy_request(pod(None)));
         test.effects_of(status("web", Status::Running));
-        let mut extensions = Extensions::new();
-        fabric_request::KEEP_DATA.write(&mut extensions, &());
-        fabric_request::WANTED.write(&mut extensions, &());
-        if is_asked_for {
-            fabric_request::WANTS_LOG.write(&mut extensions, &());
-        }
-        test.receives_with(FabricRequest::Undeploy { workload: "web".to_owned() }, extensions, &["stop web in 30s"]);
+        let undeploy = Undeploy { workload: "web".to_owned(), keep: Keep::Wanted, wants_log: is_asked_for };
+        test.receives(FabricRequest::Undeploy(undeploy), &["stop web in 30s"]);
         test.effects_of(Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] }));
         test.effects_of(gone_with(&["a"]));
 

@@ -3,9 +3,9 @@
 use kernel::Span;
 use manager_messages::ToVfabric;
 use rear_proto::{
-    Code, Extensions,
+    Code,
     fabric::{FabricRequest, FabricResponse},
-    workload::{Restart, Status, Workload},
+    workload::{Deployment, Restart, Status},
 };
 use vfabric::{Input, messages::RuntimeEvent};
 
@@ -14,13 +14,13 @@ use crate::common::*;
 const RESTARTED: &str = "its node restarted while it was running, and 'restart: never' prevents running it again";
 
 /// A job that may run only once.
-fn run_once_job() -> Workload {
-    Workload { restart: Restart::Never, ports: Vec::new(), ..workload("job") }
+fn run_once_job() -> Deployment {
+    Deployment { restart: Restart::Never, ports: Vec::new(), ..workload("job") }
 }
 
 /// Opens the provider's peering, again or for the first time.
 fn open(test: &mut ManagerTest) {
-    let input = test.request_input(FabricRequest::ResourceRequest { contract: CONTRACT }, Extensions::new());
+    let input = test.request_input(FabricRequest::open(CONTRACT), None);
     test.effects_of(input);
     let found = test.looked_up(Some(signed()));
     test.effects_of(found);
@@ -46,7 +46,7 @@ fn read(test: &mut ManagerTest, lines: u64, next: u64, expected: &[&str]) {
 fn provider() -> ManagerTest {
     let mut test = ManagerTest::new();
     open(&mut test);
-    test.receives(FabricRequest::Deploy(run_once_job()), &["store job", "start job within cpu 2, memory 128Mi"])
+    test.receives(deploy_request(run_once_job()), &["store job", "start job within cpu 2, memory 128Mi"])
         .on(status("job", Status::Running), &["reply 2 deployed Running"]);
     test
 }
@@ -57,12 +57,12 @@ fn ended_job_does_not_rerun_after_provider_restart() {
     test.on(status("job", Status::Succeeded), &["send Status job Succeeded", "store job", "read the end of job"]);
     read(&mut test, 0, 2, &["read job from 0 wait 0s"]);
     read(&mut test, 2, 2, &["store job"]);
-    test.receives(FabricRequest::Deploy(run_once_job()), &["reply 3 deployed Succeeded"]);
+    test.receives(deploy_request(run_once_job()), &["reply 3 deployed Succeeded"]);
 
     for ticket in [4, 8] {
         test.restart();
         open(&mut test);
-        test.receives(FabricRequest::Deploy(run_once_job()), &[&format!("reply {} deployed Succeeded", ticket + 1)])
+        test.receives(deploy_request(run_once_job()), &[&format!("reply {} deployed Succeeded", ticket + 1)])
             .receives(logs(0), &[&format!("reply {} 2 lines, next 2", ticket + 2)])
             // A consumer requests the end of the log first, so that it can read the last lines alone.
             .receives(logs(u64::MAX), &[&format!("reply {} 0 lines, next 2", ticket + 3)]);
@@ -72,9 +72,9 @@ fn ended_job_does_not_rerun_after_provider_restart() {
     test.receives(follows, &[]).quiet_for(Span::secs(19));
     assert_eq!(test.next_effects(), ["reply 12 0 lines, next 2"]);
     // The customer has stopped the job, so it may run again.
-    test.receives(FabricRequest::Undeploy { workload: "job".to_owned() }, &["stop job in 10s"])
+    test.receives(undeploy_request("job"), &["stop job in 10s"])
         .on(gone("job"), &["reply 13 done", "delete job"])
-        .receives(FabricRequest::Deploy(run_once_job()), &["store job", "start job within cpu 2, memory 128Mi"]);
+        .receives(deploy_request(run_once_job()), &["store job", "start job within cpu 2, memory 128Mi"]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn interrupted_run_once_job_fails() {
     let mut test = provider();
     test.restart();
     open(&mut test);
-    test.receives(FabricRequest::Deploy(run_once_job()), &[&format!("reply 4 deployed Failed: {RESTARTED}")]);
+    test.receives(deploy_request(run_once_job()), &[&format!("reply 4 deployed Failed: {RESTARTED}")]);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn cleared_allocation_has_no_rows() {
     let mut test = provider();
     test.restart().on(clear(), &["delete job", "cleared"]).restart();
     open(&mut test);
-    test.receives(FabricRequest::Deploy(run_once_job()), &["store job", "start job within cpu 2, memory 128Mi"]);
+    test.receives(deploy_request(run_once_job()), &["store job", "start job within cpu 2, memory 128Mi"]);
 }
 
 fn deploy_job() -> Input {
@@ -98,12 +98,12 @@ fn deploy_job() -> Input {
         options: Default::default(),
         request: WEB,
         on: THERE,
-        workload: Box::new(run_once_job().into()),
+        workload: Box::new(run_once_job()),
     })
 }
 
 fn status_report(status: Status) -> FabricRequest {
-    FabricRequest::Status { workload: "job".to_owned(), status }
+    status_request("job", status)
 }
 
 /// A consumer whose job runs at a provider that has started once.
@@ -112,7 +112,7 @@ fn consumer() -> ManagerTest {
     test.effects_of(peer());
     let effects = ["did ConsumerTold in Own(1)", "peered in Own(1)"];
     test.responds_with("ResourceRequest", offer(), version(1, 1), &effects);
-    let running = FabricResponse::Deployed(Status::Running);
+    let running = deployed(Status::Running);
     test.on(deploy_job(), &["send Deploy job"]).responds("Deploy", running, &["status 7 Running"]);
     test
 }

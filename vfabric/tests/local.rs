@@ -2,7 +2,7 @@
 
 use kernel::{Span, Ticket};
 use manager_messages::ToVfabric;
-use rear_proto::workload::{Image, Status};
+use rear_proto::workload::{Program, Status};
 use vfabric::{Input, messages::RuntimeEvent};
 
 use crate::common::*;
@@ -72,7 +72,7 @@ fn replica_waits_for_predecessor_to_stop() {
         options: Default::default(),
         request: next,
         on: HERE,
-        workload: Box::new(workload("web").into()),
+        workload: Box::new(workload("web")),
     });
     test.on(input, &[]).on(gone("web"), &["undeployed 7", STARTED]);
     test.on(status("web", Status::Running), &["status 8 Running", "expose 8 http 80 of web here"]);
@@ -87,12 +87,12 @@ fn unsupported_workload_fails_with_reason() {
     test.on(missing, &[&sentence, "last lines 7 0"]).on(deploy(HERE), &[STARTED]);
 
     let mut container = workload("web");
-    container.image = Image::Oci("nginx".into());
+    container.program = Program::Container("nginx".into());
     let effects = ManagerTest::new().effects_of(Input::Manager(ToVfabric::Deploy {
         options: Default::default(),
         request: WEB,
         on: HERE,
-        workload: Box::new(container.into()),
+        workload: Box::new(container),
     }));
     assert_eq!(effects.len(), 2);
     assert!(effects[0].contains("cannot run oci workloads (supported: wasm)"), "{effects:?}");
@@ -104,7 +104,7 @@ fn duplicate_replica_name_fails() {
         options: Default::default(),
         request: kernel::RequestId(8),
         on: HERE,
-        workload: Box::new(workload("web").into()),
+        workload: Box::new(workload("web")),
     });
     running().on(
         input,

@@ -3,12 +3,12 @@
 use kernel::{Key, Quantity, Resources, Span};
 use manager_messages::{COLLECTOR_CPU, FoundContract, Keep, Notice, ToRear, ToVfabric};
 use rear_proto::{
-    Refusal,
+    Code, Refusal,
     fabric::{FabricRequest, FabricResponse},
     lending::NoticeCause,
     pod::{Container, Pod, Value, Variable},
-    tasks::{KEY_VARIABLE, TASK_VARIABLE},
-    workload::{Cause, Image, Reason, Restart, Status, Workload},
+    tasks::KEY_VARIABLE,
+    workload::{Cause, Deployment, Program, Purpose, Reason, Restart, Status},
 };
 use vfabric::{Effect, Input, messages::RuntimeEvent};
 
@@ -16,17 +16,18 @@ use crate::common::*;
 
 const PERIOD: Span = Span::secs(40);
 
-fn worker() -> Workload {
+fn worker() -> Deployment {
     let env = vec![Variable { name: KEY_VARIABLE.to_owned(), value: Value::Text(Key([7; 16]).to_string()) }];
     let container =
         Container { name: "web".to_owned(), image: "web".to_owned(), worker: true, env, ..Container::default() };
-    Workload { image: Image::Pod(Pod::single(container).to_json()), ..workload("web") }
+    let purpose = Purpose::Worker { key: Key([7; 16]) };
+    Deployment { program: Program::Pod(Pod::single(container).into()), purpose, ..workload("web") }
 }
 
-fn hosting(workload: Workload) -> ManagerTest {
+fn hosting(workload: Deployment) -> ManagerTest {
     let config = vfabric::Config { runtimes: vec!["wasm".to_owned(), "oci".to_owned()], ..config() };
     let mut test = ManagerTest::provider_of(config, FoundContract { notice: Some(PERIOD), ..signed() });
-    test.effects_of_request(FabricRequest::Deploy(workload));
+    test.effects_of_request(deploy_request(workload));
     test.effects_of(status("web", Status::Running));
     test
 }
@@ -36,7 +37,7 @@ fn notice(test: &ManagerTest) -> Input {
     Input::Vacate { allocation: ALLOCATION, notice: Some(notice) }
 }
 
-fn under_notice(workload: Workload) -> ManagerTest {
+fn under_notice(workload: Deployment) -> ManagerTest {
     let mut test = hosting(workload);
     test.effects_of(notice(&test));
     test.responds("Status", FabricResponse::Done, &[]);
@@ -49,10 +50,6 @@ fn held() -> Input {
 
 fn turn(on: bool) -> Input {
     Input::Manager(ToVfabric::Yield { allocation: ALLOCATION, on })
-}
-
-fn undeploy_request() -> FabricRequest {
-    FabricRequest::Undeploy { workload: "web".to_owned() }
 }
 
 #[test]
@@ -73,7 +70,7 @@ fn idle_worker_stops_at_once_and_its_customer_gets_a_moment_to_delete_the_volume
         test.on(held(), &["stop web in 40s"]);
         assert!(!test.effects_of(Input::Runtime(stopped)).contains(&"vacated".to_owned()));
         let effects = if is_online {
-            test.receives(undeploy_request(), &["stop web in 0s"]).effects_of(gone("web"))
+            test.receives(undeploy_request("web"), &["stop web in 0s"]).effects_of(gone("web"))
         } else {
             test.advance(Span::secs(2))
         };
@@ -84,14 +81,14 @@ fn idle_worker_stops_at_once_and_its_customer_gets_a_moment_to_delete_the_volume
 #[test]
 fn server_runs_until_only_its_grace_period_is_left_and_nothing_new_starts() {
     let mut test = under_notice(workload("web"));
-    assert!(test.effects_of_request(FabricRequest::Deploy(workload("new")))[0].contains("Unavailable"));
+    assert!(test.effects_of_request(deploy_request(workload("new")))[0].contains("Unavailable"));
     assert_eq!(test.quiet_for(Span::secs(29)).advance(Span::secs(1)), ["stop web in 10s"]);
     test.on(status("web", Status::Succeeded), &[]).on(gone("web"), &["vacated"]);
 }
 
 #[test]
 fn job_that_must_not_run_twice_is_reported_as_failed_while_the_contract_lasts() {
-    let mut test = under_notice(Workload { restart: Restart::Never, ..workload("web") });
+    let mut test = under_notice(Deployment { restart: Restart::Never, ..workload("web") });
     let effects = test.quiet_for(Span::secs(27)).advance(Span::secs(1));
     assert!(effects[0].starts_with("send Status web Failed: its provider needed the machine back"), "{effects:?}");
     assert_eq!(test.advance(Span::secs(2)), ["vacated"]);
@@ -109,12 +106,12 @@ fn yielding_worker_is_never_interrupted_and_can_go_on() {
 
 #[test]
 fn slot_without_a_worker_yields_between_two_tasks() {
-    let task = |name| Workload { env: [(TASK_VARIABLE.to_owned(), "1".to_owned())].into(), ..workload(name) };
+    let task = |name| Deployment { purpose: Purpose::Task, ..workload(name) };
     let mut test = hosting(task("web"));
-    test.on(turn(true), &[]).receives(undeploy_request(), &["stop web in 10s"]);
+    test.on(turn(true), &[]).receives(undeploy_request("web"), &["stop web in 10s"]);
     test.on(gone("web"), &["reply 3 done", "yielded"]);
-    assert!(test.effects_of_request(FabricRequest::Deploy(task("next")))[0].contains("Unavailable"));
-    assert!(test.on(turn(false), &[]).effects_of_request(FabricRequest::Deploy(task("next")))[0].starts_with("start"));
+    assert!(test.effects_of_request(deploy_request(task("next")))[0].contains("Unavailable"));
+    assert!(test.on(turn(false), &[]).effects_of_request(deploy_request(task("next")))[0].starts_with("start"));
 }
 
 #[test]
@@ -124,7 +121,7 @@ fn customer_learns_of_the_notice_before_the_status() {
     let Effect::Send { message, .. } = provider.effects.remove(0) else { panic!("the customer must be told first") };
     let mut consumer = ManagerTest::consumer();
     consumer.effects_of(deploy(THERE));
-    let input = consumer.request_input(message.request, message.extensions);
+    let input = consumer.request_input(message.request, message.version);
     assert_eq!(consumer.effects_of(input)[..2], ["notice of 40s", "status 7 Running"]);
 }
 
@@ -139,7 +136,7 @@ fn deadline_applies_to_a_container_from_before_a_restart() {
 
 #[test]
 fn pod_without_data_from_before_a_restart_is_stopped_before_its_capacity_is_free() {
-    let pod = || Workload { image: Image::Oci("web".to_owned()), ..workload("web") };
+    let pod = || Deployment { program: Program::Container("web".to_owned()), ..workload("web") };
     let mut test = hosting(pod());
     let notice = notice(&test);
     assert_eq!(test.restart().on(notice, &[]).advance(Span::secs(30)), ["stop web in 10s"]);
@@ -155,7 +152,7 @@ fn stop_of_a_worker_cannot_outlast_a_later_notice() {
 #[test]
 fn job_gets_half_of_a_short_notice_to_finish() {
     for (restart, expected) in [(Restart::Never, "send Status web Failed"), (Restart::OnFailure, "stop web in 5s")] {
-        let mut test = hosting(Workload { restart, ..workload("web") });
+        let mut test = hosting(Deployment { restart, ..workload("web") });
         let notice = Notice { given: test.now, deadline: test.now + Span::secs(10), cause: NoticeCause::Pause };
         test.effects_of(Input::Vacate { allocation: ALLOCATION, notice: Some(notice) });
         test.responds("Status", FabricResponse::Done, &[]).quiet_for(Span::secs(4));
@@ -167,7 +164,7 @@ fn job_gets_half_of_a_short_notice_to_finish() {
 fn contract_for_storage_runs_nothing_but_a_collector() {
     let mut test = hosting(worker());
     let partition = Resources { storage: Quantity::bytes(1 << 20), ..Resources::default() };
-    test.restart().effects_of_request(FabricRequest::ResourceRequest { contract: CONTRACT });
+    test.restart().effects_of_request(FabricRequest::open(CONTRACT));
     let found = test.looked_up(Some(FoundContract { partition, ..signed() }));
     test.effects_of(found);
     let trace = rear_proto::Trace::None;
@@ -178,12 +175,12 @@ fn contract_for_storage_runs_nothing_but_a_collector() {
         trace,
     }));
     let mut starts = |workload, cpu| {
-        let deploy = FabricRequest::Deploy(Workload { resources: Resources { cpu, ..partition }, ..workload });
+        let deploy = deploy_request(Deployment { resources: Resources { cpu, ..partition }, ..workload });
         test.effects_of_request(deploy).iter().any(|effect| effect.starts_with("start"))
     };
     assert!(!starts(worker(), Quantity::units(1)));
     assert!(!starts(workload("web"), COLLECTOR_CPU));
-    assert!(!starts(Workload { name: "other".to_owned(), ..worker() }, COLLECTOR_CPU));
+    assert!(!starts(Deployment { name: "other".to_owned(), ..worker() }, COLLECTOR_CPU));
     assert!(starts(worker(), COLLECTOR_CPU));
 }
 
@@ -204,8 +201,9 @@ fn guest_gets_its_grace_period_if_this_node_has_missed_the_deadline() {
 
 #[test]
 fn preempted_job_without_data_leaves_nothing_behind() {
-    let image = Image::Oci("job".to_owned());
-    let mut test = under_notice(Workload { image, restart: Restart::OnFailure, ports: Vec::new(), ..workload("web") });
+    let program = Program::Container("job".to_owned());
+    let mut test =
+        under_notice(Deployment { program, restart: Restart::OnFailure, ports: Vec::new(), ..workload("web") });
     test.advance(Span::secs(30));
     test.effects_of(Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] }));
     test.effects_of(gone("web"));
@@ -216,8 +214,8 @@ fn preempted_job_without_data_leaves_nothing_behind() {
 #[test]
 fn customer_hears_of_an_eviction_before_the_contract_ends() {
     for (restart, report) in [(Restart::Always, "Running"), (Restart::Never, "Failed: too loud")] {
-        let mut test = hosting(Workload { restart, ..workload("web") });
-        let evicted = ToVfabric::Evicted { allocation: ALLOCATION, refusal: Refusal::eviction("too loud") };
+        let mut test = hosting(Deployment { restart, ..workload("web") });
+        let evicted = ToVfabric::Evicted { allocation: ALLOCATION, refusal: Refusal::new(Code::Evicted, "too loud") };
         assert_eq!(test.effects_of(Input::Manager(evicted))[0], format!("send Status web {report}"));
         test.on(Input::Vacate { allocation: ALLOCATION, notice: None }, &[]);
         assert_eq!(test.advance(Span::secs(2)), ["vacated"]);
@@ -233,11 +231,12 @@ fn fingerprints_never_change() {
     privileged.request_sudo(true);
     let mut worker = container.clone();
     worker.env.push(Variable { name: KEY_VARIABLE.to_owned(), value: Value::Text("key".to_owned()) });
-    let pod = |container| Image::Pod(Pod { containers: vec![container], ..Pod::default() }.to_json());
+    let pod = |container| Program::Pod(Pod { containers: vec![container], ..Pod::default() }.into());
 
-    let images = [workload("web").image, Image::Oci("nginx".to_owned()), pod(container), pod(privileged), pod(worker)];
-    let fingerprints = images.map(|image| {
-        let test = hosting(Workload { image, ..workload("web") });
+    let programs =
+        [workload("web").program, Program::Container("nginx".to_owned()), pod(container), pod(privileged), pod(worker)];
+    let fingerprints = programs.map(|program| {
+        let test = hosting(Deployment { program, ..workload("web") });
         test.manager.provider().fingerprints(ALLOCATION)[0].to_string()
     });
     assert_eq!(
@@ -256,9 +255,9 @@ fn fingerprints_never_change() {
 fn evicted_workload_is_recognised_under_another_contract() {
     let fingerprint = hosting(workload("web")).manager.provider().fingerprints(ALLOCATION)[0];
     let mut test = ManagerTest::provider_of(config(), signed());
-    let workloads = vec![(fingerprint, Refusal::eviction("too loud"))];
+    let workloads = vec![(fingerprint, Refusal::new(Code::Evicted, "too loud"))];
     test.on(Input::Manager(ToVfabric::Barred { allocation: ALLOCATION, workloads }), &[]);
-    let is_barred = |name| test.effects_of_request(FabricRequest::Deploy(workload(name)))[0].contains("too loud");
+    let is_barred = |name| test.effects_of_request(deploy_request(workload(name)))[0].contains("too loud");
     assert_eq!(["web", "other"].map(is_barred), [true, false]);
 }
 

@@ -280,8 +280,7 @@ impl World {
         if self.closed {
             // Its router is gone: see the Network Manager.
             let answer = FabricResponse::Refused(Refusal::from(Code::Closed));
-            return self
-                .response(ticket, FabricResponseMessage { answer, steps: Vec::new(), extensions: BTreeMap::new() });
+            return self.response(ticket, FabricResponseMessage { answer, steps: Vec::new(), version: None });
         }
         let input = Input::Manager(ToVfabric::Received {
             ticket,
@@ -303,11 +302,7 @@ impl World {
             FutureEvent::Input(..) | FutureEvent::Arrives { .. } => {}
             FutureEvent::Component { from, id } => {
                 self.cached = true;
-                let response = FabricResponseMessage {
-                    answer: FabricResponse::Done,
-                    steps: Vec::new(),
-                    extensions: BTreeMap::new(),
-                };
+                let response = FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), version: None };
                 let input = Input::Manager(ToVfabric::Response { id, response: Ok(response) });
                 self.schedule(50, FutureEvent::Input(CONSUMER, from, Box::new(input)));
             }
@@ -392,7 +387,7 @@ fn deploy(request: RequestId, name: &str) -> Input {
         options: Default::default(),
         request,
         on: THERE,
-        workload: Box::new(workload(name).into()),
+        workload: Box::new(workload(name)),
     })
 }
 

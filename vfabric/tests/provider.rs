@@ -1,26 +1,22 @@
 //! The provider's side of a peering, tested through the manager's inputs and effects.
 
 use kernel::{Manager as _, NodeId, Rng, Span, Ticket, Time};
-use manager_messages::{FoundContract, ToVfabric};
+use manager_messages::{FoundContract, Keep, ToVfabric};
 use rear_proto::{
-    Code, Extensions, Refusal, Trace,
+    Code, Refusal, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    workload::{Image, Port, Status, Workload},
+    workload::{Deployment, Port, Program, Status},
 };
 use vfabric::{Config, Effect, Input, Manager, PeeringState, messages::RuntimeEvent};
 
 use crate::common::*;
 
 fn peering_request() -> FabricRequest {
-    FabricRequest::ResourceRequest { contract: CONTRACT }
+    FabricRequest::open(CONTRACT)
 }
 
 fn backing_off() -> Status {
     Status::BackingOff { reason: "a trap".into(), delay: Span::secs(1) }
-}
-
-fn undeploy_request(name: &str) -> FabricRequest {
-    FabricRequest::Undeploy { workload: name.to_owned() }
 }
 
 fn activated() -> Input {
@@ -73,7 +69,7 @@ fn repeated_requests_share_one_peering() {
 fn waiting_requests_are_limited() {
     let mut test = ManagerTest::new();
     for n in 1..=9 {
-        let input = test.request_input(peering_request(), Extensions::new());
+        let input = test.request_input(peering_request(), None);
         test.effects_of(input);
         let found = test.looked_up(Some(signed()));
         let effects = test.effects_of(found);
@@ -90,17 +86,17 @@ fn deploy_before_peering_is_refused() {
             "reply {ticket} Closed: the connection (peering) for contract {CONTRACT} is not open; send ResourceRequest first"
         )
     };
-    test.receives(FabricRequest::Deploy(workload("web")), &[&closed(1)])
+    test.receives(deploy_request(workload("web")), &[&closed(1)])
         .receives(peering_request(), &["look up in Served(2)"]);
     let found = test.looked_up(Some(signed()));
     test.effects_of(found);
-    test.receives(FabricRequest::Deploy(workload("web")), &[&closed(3)]);
+    test.receives(deploy_request(workload("web")), &[&closed(3)]);
 }
 
 #[test]
 fn first_status_answers_deploy_and_changes_are_reported() {
     let mut test = ManagerTest::hosting();
-    test.receives(FabricRequest::Deploy(workload("web")), &["reply 3 deployed Running"])
+    test.receives(deploy_request(workload("web")), &["reply 3 deployed Running"])
         .on(status("web", Status::Running), &[])
         .on(status("web", failed("a trap")), &["send Status web Failed: a trap", "store web", "read the end of web"])
         .responds("Status", FabricResponse::Done, &[])
@@ -162,10 +158,10 @@ fn workload_for_other_domain_keeps_its_flag() {
             let found = test.looked_up(Some(FoundContract { abroad, ..signed() }));
             test.effects_of(found);
             test.effects_of(activated());
-            test.receives(FabricRequest::Deploy(workload("web")), &[&started])
+            test.receives(deploy_request(workload("web")), &[&started])
                 .receives(undeploy_request("web"), &["stop web in 10s"])
                 .on(gone("web"), &["reply 2 Closed: workload 'web' was stopped before it started", "reply 3 done"])
-                .receives(FabricRequest::Deploy(workload("web")), &[&started]);
+                .receives(deploy_request(workload("web")), &[&started]);
         }
     }
 }
@@ -176,7 +172,7 @@ fn offer_contains_number_of_starts() {
         let mut manager = Manager::new(config(), ME, Rng::from_number(1));
         let mut out = Vec::new();
         manager.start(Time(0), starts, &mut out);
-        let message = FabricRequestMessage { request: peering_request(), tell: false, extensions: Extensions::new() };
+        let message = FabricRequestMessage { request: peering_request(), tell: false, version: None };
         let ticket = Ticket(1);
         let trace = Trace::None;
         let mut handle = |input| {
@@ -193,13 +189,11 @@ fn offer_contains_number_of_starts() {
         }));
         handle(Input::Manager(ToVfabric::LookedUp { inquiry: 1, found: Some(signed()), trace }));
         match &handle(activated())[..] {
-            [.., Effect::Reply { response, .. }] => response.extensions.clone(),
+            [.., Effect::Reply { response, .. }] => response.version.unwrap().starts,
             other => panic!("{other:?}"),
         }
     };
-    let starts = |extensions: Extensions| extensions[&1][..4].to_vec();
-    assert_eq!(starts(offered(3)), 3u32.to_le_bytes());
-    assert_ne!(starts(offered(3)), starts(offered(4)));
+    assert_eq!([3, 4].map(offered), [3, 4]);
 }
 
 #[test]
@@ -215,11 +209,11 @@ fn status_reports_stop_when_customer_forgot_replica() {
 fn deploy_response_requests_missing_component() {
     let mut test = ManagerTest::provider();
     let missing = || Input::Runtime(RuntimeEvent::Missing { instance: instance("web"), digest: DIGEST });
-    test.receives(FabricRequest::Deploy(workload("web")), &["start web within cpu 2, memory 128Mi"])
-        .receives(FabricRequest::Deploy(workload("web")), &[])
+    test.receives(deploy_request(workload("web")), &["start web within cpu 2, memory 128Mi"])
+        .receives(deploy_request(workload("web")), &[])
         .on(missing(), &["reply 2 missing", "reply 3 missing"])
         .on(missing(), &[])
-        .receives(FabricRequest::Deploy(workload("web")), &["start web within cpu 2, memory 128Mi"])
+        .receives(deploy_request(workload("web")), &["start web within cpu 2, memory 128Mi"])
         .on(status("web", Status::Starting), &["reply 4 deployed Starting"])
         .on(status("web", Status::Running), &["send Status web Running"]);
 }
@@ -245,12 +239,11 @@ fn data_of_stopped_workloads_takes_storage_of_the_partition() {
         let mut pod = Pod::single(Container { name: "db".to_owned(), image: "db".to_owned(), ..Container::default() });
         pod.volumes.push(Volume { name: "data".to_owned(), source: VolumeSource::Kept { size: 600 << 20 } });
         let resources = kernel::Resources { storage, ..resources(1) };
-        let workload = Workload { image: Image::Pod(pod.to_json()), resources, ..workload(name) };
-        test.effects_of_request(FabricRequest::Deploy(workload)).concat()
+        let workload = Deployment { program: Program::Pod(pod.into()), resources, ..workload(name) };
+        test.effects_of_request(deploy_request(workload)).concat()
     };
     assert!(deploy(&mut test, "first").contains("start first"));
-    // The extension asks the provider to keep the data.
-    let undeploy = test.request_input(undeploy_request("first"), Extensions::from([(5, Vec::new())]));
+    let undeploy = test.request_input(undeploy_keeping("first", Keep::Data), None);
     test.effects_of(undeploy);
     test.effects_of(Input::Runtime(RuntimeEvent::Gone {
         instance: instance("first"),
@@ -269,26 +262,26 @@ fn a_partition_is_never_exceeded() {
     let mut hungry = workload("hungry");
     hungry.resources.memory = resources(2).memory;
     test.receives(
-        FabricRequest::Deploy(big.clone()),
+        deploy_request(big.clone()),
         &["reply 3 TooLarge: workload 'big' does not fit: cpu: 2 wanted, 1 available"],
     )
     .receives(
-        FabricRequest::Deploy(hungry),
+        deploy_request(hungry),
         &["reply 4 TooLarge: workload 'hungry' does not fit: memory: 128Mi wanted, 64Mi available"],
     )
-    .receives(FabricRequest::Deploy(workload("api")), &["start api within cpu 2, memory 128Mi"])
+    .receives(deploy_request(workload("api")), &["start api within cpu 2, memory 128Mi"])
     .receives(
-        FabricRequest::Deploy(workload("third")),
+        deploy_request(workload("third")),
         &["reply 6 TooLarge: workload 'third' does not fit: cpu: 1 wanted, 0 available"],
     )
     .receives(undeploy_request("web"), &["stop web in 10s"])
     // A workload that is being stopped still takes its share.
     .receives(
-        FabricRequest::Deploy(workload("third")),
+        deploy_request(workload("third")),
         &["reply 8 TooLarge: workload 'third' does not fit: cpu: 1 wanted, 0 available"],
     )
     .on(gone("web"), &["reply 7 done"])
-    .receives(FabricRequest::Deploy(workload("third")), &["start third within cpu 2, memory 128Mi"]);
+    .receives(deploy_request(workload("third")), &["start third within cpu 2, memory 128Mi"]);
 }
 
 #[test]
@@ -296,7 +289,7 @@ fn a_workload_that_names_no_memory_takes_all_of_it() {
     let unlimited = |name: &str| {
         let mut workload = workload(name);
         workload.resources.memory = kernel::Quantity::ZERO;
-        FabricRequest::Deploy(workload)
+        deploy_request(workload)
     };
     ManagerTest::provider().receives(unlimited("web"), &["start web within cpu 2, memory 128Mi"]).receives(
         unlimited("api"),
@@ -314,7 +307,7 @@ fn there_are_no_more_workloads_than_pods_or_than_the_limit() {
         let mut workload = workload(name);
         workload.resources.cpu = kernel::Quantity::millis(1);
         workload.resources.memory = kernel::Quantity::bytes(1);
-        FabricRequest::Deploy(workload)
+        deploy_request(workload)
     };
     let refused = |ticket, most| {
         format!("reply {ticket} TooLarge: workload 'c' does not fit: the limit of {most} pods has been reached")
@@ -328,13 +321,13 @@ fn there_are_no_more_workloads_than_pods_or_than_the_limit() {
 
 #[test]
 fn invalid_workloads_are_refused_with_a_reason() {
-    let with = |change: &dyn Fn(&mut Workload)| {
+    let with = |change: &dyn Fn(&mut Deployment)| {
         let mut workload = workload("web");
         change(&mut workload);
         workload
     };
     for (workload, expected) in [
-        (with(&|workload| workload.image = Image::Oci("nginx".into())), "Unavailable: node"),
+        (with(&|workload| workload.program = Program::Container("nginx".into())), "Unavailable: node"),
         (with(&|workload| workload.name = "../etc".into()), "Malformed: invalid workload name '../etc'"),
         (with(&|workload| workload.name = String::new()), "Malformed: invalid workload name ''"),
         (with(&|workload| workload.name = "x".repeat(999)), "Malformed: invalid workload name 'xxx"),
@@ -352,7 +345,7 @@ fn invalid_workloads_are_refused_with_a_reason() {
         ),
     ] {
         let mut test = ManagerTest::provider();
-        let input = test.request_input(FabricRequest::Deploy(workload), Extensions::new());
+        let input = test.request_input(deploy_request(workload), None);
         let effects = test.effects_of(input);
         assert_eq!(effects.len(), 1, "{effects:?}");
         assert!(effects[0].starts_with(&format!("reply 2 {expected}")), "{effects:?}");
@@ -365,13 +358,13 @@ fn workload_name_cannot_change_content() {
     let mut other = workload("web");
     other.env.insert("GREETING".into(), "hello".into());
     test.receives(
-        FabricRequest::Deploy(other.clone()),
+        deploy_request(other.clone()),
         &["reply 3 KeyReused: a different workload named 'web' is already running under this contract"],
     )
     .receives(undeploy_request("web"), &["stop web in 10s"])
-    .receives(FabricRequest::Deploy(other.clone()), &["reply 5 Unavailable: workload 'web' is being stopped"])
+    .receives(deploy_request(other.clone()), &["reply 5 Unavailable: workload 'web' is being stopped"])
     .on(gone("web"), &["reply 4 done"])
-    .receives(FabricRequest::Deploy(other), &["start web within cpu 2, memory 128Mi"]);
+    .receives(deploy_request(other), &["start web within cpu 2, memory 128Mi"]);
 }
 
 #[test]
@@ -390,7 +383,7 @@ fn all_undeploys_are_confirmed_when_workload_is_gone() {
 #[test]
 fn a_stopping_workload_is_not_reported_as_starting() {
     ManagerTest::provider()
-        .receives(FabricRequest::Deploy(workload("web")), &["start web within cpu 2, memory 128Mi"])
+        .receives(deploy_request(workload("web")), &["start web within cpu 2, memory 128Mi"])
         .receives(undeploy_request("web"), &["stop web in 10s"])
         .on(status("web", Status::Starting), &[])
         .on(gone("web"), &["reply 2 Closed: workload 'web' was stopped before it started", "reply 3 done"]);
@@ -398,7 +391,7 @@ fn a_stopping_workload_is_not_reported_as_starting() {
 
 #[test]
 fn outdated_deploy_starts_nothing() {
-    let deploy = || FabricRequest::Deploy(workload("web"));
+    let deploy = || deploy_request(workload("web"));
     let mut test = ManagerTest::provider();
     test.receives_with(undeploy_request("web"), version(1, 2), &["reply 2 done"])
         .receives_with(
@@ -415,7 +408,7 @@ fn outdated_deploy_starts_nothing() {
 #[test]
 fn allocation_is_gone_after_last_workload() {
     let mut test = ManagerTest::hosting();
-    test.receives(FabricRequest::Deploy(workload("api")), &["start api within cpu 2, memory 128Mi"])
+    test.receives(deploy_request(workload("api")), &["start api within cpu 2, memory 128Mi"])
         .on(closed(), &["stop api in 10s", "stop web in 10s"])
         .on(clear(), &[])
         .on(closed(), &[])
@@ -432,7 +425,7 @@ fn closing_allocation_accepts_no_deploy() {
     test.on(clear(), &["stop web in 10s"]);
     assert_eq!(test.manager.peerings().next().unwrap().state, PeeringState::Closing);
     test.receives(
-        FabricRequest::Deploy(workload("api")),
+        deploy_request(workload("api")),
         &[&format!(
             "reply 3 Closed: the connection (peering) for contract {CONTRACT} is not open; send ResourceRequest first"
         )],
@@ -501,7 +494,7 @@ fn restarted_provider_reports_closed_peering() {
 fn log_followers_are_limited() {
     let mut test = ManagerTest::provider_with(Config { followers_per_contract: 2, ..Config::default() });
     test.effects_of(Input::Manager(ToVfabric::LookedUp { inquiry: 0, found: None, trace: Trace::None }));
-    let input = test.request_input(FabricRequest::Deploy(workload("web")), Extensions::new());
+    let input = test.request_input(deploy_request(workload("web")), None);
     test.effects_of(input);
     test.effects_of(status("web", Status::Running));
     let logs = |from| FabricRequest::Logs { workload: "web".into(), from, wait: Span::secs(3600) };
@@ -531,15 +524,14 @@ fn a_customer_that_closes_the_peering_has_its_workloads_stopped() {
 
 #[test]
 fn status_from_customer_is_refused() {
-    let report = FabricRequest::Status { workload: "web".into(), status: Status::Running };
+    let report = status_request("web", Status::Running);
     ManagerTest::hosting()
         .receives(report, &[&format!("reply 3 Closed: contract {CONTRACT} is not active on this node")]);
 }
 
 #[test]
 fn unexpected_responses_are_ignored() {
-    let response =
-        FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), extensions: Extensions::new() };
+    let response = FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), version: None };
     let mut test = ManagerTest::hosting();
     test.on(Input::Manager(ToVfabric::Response { id: 999, response: Ok(response) }), &[])
         .on(Input::Manager(ToVfabric::Response { id: 998, response: Err(Refusal::from(Code::Timeout)) }), &[])

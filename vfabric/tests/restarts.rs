@@ -24,7 +24,7 @@ fn checking_with(config: Config) -> ManagerTest {
     test.responds_with("ResourceRequest", offer(), version(1, 4), &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
     test.on(deploy(THERE), &["send Deploy web"]).responds_with(
         "Deploy",
-        FabricResponse::Deployed(Status::Running),
+        deployed(Status::Running),
         version(1, 5),
         &["status 7 Running", "expose 7 http 80 of web there"],
     );
@@ -40,7 +40,7 @@ fn periodic_check_detects_provider_restart() {
     assert_eq!(test.advance(Span::secs(20)), ["send ResourceRequest"]);
     test.responds_with("ResourceRequest", offer(), version(2, 1), &["send Deploy web"]).responds_with(
         "Deploy",
-        FabricResponse::Deployed(Status::Starting),
+        deployed(Status::Starting),
         version(2, 2),
         &["status 7 Starting"],
     );
@@ -80,7 +80,7 @@ fn silence_is_reported_until_the_provider_responds() {
     let failures = (0..40).take_while(|_| !is_silent(&mut test)).count();
     assert!((2..40).contains(&failures), "{failures}");
     // Any message of the provider ends it.
-    let status = FabricRequest::Status { workload: "web".to_owned(), status: Status::Running };
+    let status = status_request("web", Status::Running);
     test.receives(status, &["heard", "reply 1 done"]);
     assert!(!is_silent(&mut test));
 }
@@ -196,7 +196,7 @@ fn restart_notice_is_resent_on_reconnect() {
 #[test]
 fn restart_notice_stops_on_peering_request_or_contract_end() {
     let mut test = ManagerTest::new();
-    test.on(restored(), &[]).receives(FabricRequest::ResourceRequest { contract: CONTRACT }, &["look up in Served(1)"]);
+    test.on(restored(), &[]).receives(FabricRequest::open(CONTRACT), &["look up in Served(1)"]);
     test.effects_of(test.looked_up(Some(signed())));
     test.quiet_for(Span::secs(3600));
     let mut test = ManagerTest::new();

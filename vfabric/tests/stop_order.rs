@@ -7,7 +7,7 @@ use rear_proto::{
     fabric::FabricResponse,
     lending::NoticeCause,
     local::Placement,
-    workload::{Image, Status, Workload},
+    workload::{Deployment, Program, Status},
 };
 use vfabric::{
     Input,
@@ -31,7 +31,7 @@ fn deploy_with(rank: u8, on: Placement, mut options: DataOptions) -> Input {
     options.lifetimes = Lifetimes::Docker;
     options.stop_order = Some(StopOrder::new(Key([1; 16]), rank));
     let workload =
-        Box::new(Workload { image: Image::Oci("shop".to_owned()), ..workload(&of_rank(rank).workload) }.into());
+        Box::new(Deployment { program: Program::Container("shop".to_owned()), ..workload(&of_rank(rank).workload) });
     Input::Manager(ToVfabric::Deploy { request: RequestId(rank.into()), on, workload, options })
 }
 

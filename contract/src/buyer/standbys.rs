@@ -91,7 +91,7 @@ impl Standbys {
     /// Forgets the route of an order if the refusal says that its provider won't make room. After any other refusal,
     /// the provider may still be acting on an earlier repeat.
     pub(crate) fn note_refusal(&mut self, order: Key, refusal: &Refusal) {
-        if refusal.code() == Code::Unavailable && !refusal.is_standby() {
+        if matches!(refusal.code(), Code::Unavailable | Code::Evicted) && !refusal.is_standby() {
             self.routes.retain(|route| route.order != order);
         }
     }

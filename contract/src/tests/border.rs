@@ -306,7 +306,7 @@ fn contract_forgotten_by_next_hop_is_lost_for_requester() {
 
 #[test]
 fn refusal_hides_nodes_behind_border() {
-    for code in Code::ALL {
+    for code in Code::ALL.iter().filter(|code| **code != Code::Evicted) {
         let inner = Refusal::new(*code, "12D3KooWsecret at /ip4/10.0.0.1 is full").retry_after(Span::secs(3));
         let outer = relay::anonymised(&inner);
         assert!(!outer.text().contains("secret"), "{code}");
@@ -317,7 +317,7 @@ fn refusal_hides_nodes_behind_border() {
 
 #[test]
 fn reason_for_an_eviction_crosses_the_border() {
-    let refusal = Refusal::eviction("too loud");
+    let refusal = Refusal::new(Code::Evicted, "too loud");
     assert_eq!(relay::anonymised(&refusal), refusal);
 }
 

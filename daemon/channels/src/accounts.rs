@@ -130,15 +130,15 @@ impl Accounts {
         &self,
         contract: ContractId,
         workload: &str,
-        accounts: Option<Vec<NamedAccount>>,
+        accounts: Vec<NamedAccount>,
     ) -> Result<(), Refusal> {
         let mut known = self.known.lock();
-        let Some(accounts) = accounts else {
+        if accounts.is_empty() {
             if let Some(workloads) = known.received.get_mut(&contract) {
                 workloads.remove(workload);
             }
             return Ok(());
-        };
+        }
         let workloads = known.received.entry(contract).or_default();
         if workloads.len() >= MAX_WORKLOADS && !workloads.contains_key(workload) {
             let text = format!(

@@ -219,11 +219,7 @@ impl Tunnels {
     pub fn send_module(&self, id: u64, contract: ContractId, digest: Digest) {
         self.answer(id, contract, move |state, router| async move {
             dial::send_module(&state, &router, digest).await?;
-            Ok(FabricResponseMessage {
-                answer: FabricResponse::Done,
-                steps: Vec::new(),
-                extensions: Default::default(),
-            })
+            Ok(FabricResponse::Done.into())
         });
     }
 

@@ -99,7 +99,7 @@ impl Problem {
 
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
-        let code = refusal.code();
+        let code = refusal.code().in_api();
         Self {
             status: status_of(code),
             title: code.sentence(),
@@ -135,7 +135,7 @@ const fn status_of(code: Code) -> StatusCode {
         Code::Overloaded => StatusCode::TOO_MANY_REQUESTS,
         Code::Timeout => StatusCode::GATEWAY_TIMEOUT,
         Code::Storage => StatusCode::INSUFFICIENT_STORAGE,
-        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::Unavailable | Code::Evicted => StatusCode::SERVICE_UNAVAILABLE,
         Code::PriceTooLow
         | Code::Expired
         | Code::Closed

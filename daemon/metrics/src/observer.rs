@@ -42,7 +42,7 @@ impl Counting {
     fn answered(&mut self, ticket: Ticket, response: &Response) {
         let Some((kind, since)) = self.open.remove(&ticket) else { return };
         let outcome = match response {
-            Response::Refused(refusal) => refusal.code().name(),
+            Response::Refused(refusal) => refusal.code().in_api().name(),
             _ => "ok",
         };
         let labels = vec![("kind", kind.to_owned()), ("outcome", outcome.to_owned())];

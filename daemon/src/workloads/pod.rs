@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use driver::{
     data::PodOptions,
-    image::registry_of,
+    image::{is_same_image, registry_of},
     pod::{Place, PodSpec, Pull},
 };
 use kernel::{Quantity, Resources, Span};
@@ -12,13 +12,9 @@ use orchestrator::intent::{LocalBuild, NO_HOSTS, PERMITTED_HOSTS};
 use rear_proto::{
     Refusal, gpu,
     library::Reference,
-    pod::{Container, Pod, Value, Variable},
+    pod::{Container, NODE_VARIABLE, Pod, Value, Variable},
 };
 use vfabric::{Deployment, Program, messages::Instance};
-
-/// The environment variable that tells a workload where it runs: the node's id, or only this domain's name if the
-/// workload belongs to another domain, which must not learn the node.
-pub(crate) const NODE_VARIABLE: &str = "TOMBOLO_NODE";
 
 /// Permissions of workloads on this node, beyond computing.
 #[derive(Debug, Clone, Default)]
@@ -92,11 +88,13 @@ pub(crate) fn pod(
     // Pods without a request share the storage, so the driver must know them.
     let storage_bytes = workload.resources.storage.min(within.storage).to_units();
     let limits = driver::spec::Limits { storage_bytes, ..limits(&workload, within) };
-    let program = workload.program().clone();
-    let Deployment { name, ports, args, env, restart, reach, .. } = workload;
+    let Deployment { name, program, ports, args, env, restart, reach, .. } = workload;
     let mut pod = match program {
-        Program::Pod(pod) => Arc::unwrap_or_clone(pod),
-        Program::InvalidPod(refusal) => return Err(refusal.text()),
+        Program::Pod(pod) => {
+            // Only a pod that has just arrived from another node has been checked already.
+            pod.validate().map_err(|refusal| refusal.text())?;
+            Arc::unwrap_or_clone(pod)
+        }
         Program::Container(image) => {
             let env = env.into_iter().map(|(name, value)| Variable { name, value: Value::Text(value) }).collect();
             Pod::single(Container { name: "main".to_owned(), image, args, env, ..Container::default() })
@@ -173,7 +171,7 @@ fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String>
     }
     let registry = registry_of(image);
     let is_allowed = || policy.registries.iter().any(|allowed| allowed == registry);
-    if abroad && !is_allowed() && !policy.shared_images.iter().any(|shared| shared == image) {
+    if abroad && !is_allowed() && !policy.shared_images.iter().any(|shared| is_same_image(shared, image)) {
         let sources = if policy.registries.is_empty() { "libraries".to_owned() } else { policy.registries.join(", ") };
         return Err(format!("the provider gets images of other domains only from {sources}"));
     }
@@ -237,6 +235,7 @@ mod tests {
         let policy = Policy { registries, shared_images, ..Policy::default() };
         assert_eq!(check_image("ghcr.io/a/web@sha256:00", true, &policy), Ok(()));
         assert!(check_image("10.0.0.5:5000/x", true, &policy).is_err_and(|why| why.contains("only from ghcr.io")));
+        assert_eq!(check_image("lan:5000/y:latest", true, &policy), Ok(()));
         let closed = Policy { registries: Vec::new(), ..Policy::default() };
         assert!(check_image("nginx", true, &closed).is_err_and(|why| why.ends_with("only from libraries")));
         assert_eq!(

@@ -151,7 +151,7 @@ pub fn described(application: Option<String>, workload: &Deployment) -> RunningW
         name: name(application.as_deref(), &workload.name),
         application,
         workload: workload.name.clone(),
-        images: images(workload.program()),
+        images: images(&workload.program),
         has_containers: workload.has_containers(),
         reserved: Amounts(workload.resources),
         ..RunningWorkload::default()
@@ -205,7 +205,7 @@ fn images(program: &Program) -> Vec<String> {
     match program {
         Program::Component { digest, .. } => vec![format!("wasm@{digest}")],
         Program::Container(reference) => vec![reference.clone()],
-        Program::InvalidPod(_) | Program::Account { .. } => Vec::new(),
+        Program::Account { .. } => Vec::new(),
         Program::Pod(pod) => {
             let mut images = Vec::new();
             for container in pod.containers.iter().chain(&pod.init_containers) {

@@ -59,9 +59,9 @@ fn json_with_an_unknown_field_is_refused_but_in_a_workload_itself() {
 #[test]
 fn provider_gets_complete_workload() {
     let resources = sample().workloads[0].workload.resources;
-    let message = message::Workload {
+    let message = Deployment {
         name: "web".to_owned(),
-        image: message::Image::Wasm { digest: Digest([7; 32]), size: 51_015 },
+        program: Program::Component { digest: Digest([7; 32]), size: 51_015, mounts: BTreeMap::new() },
         resources,
         ports: [("http", 80), ("admin", 8080)].map(|(name, port)| message::Port { name: name.to_owned(), port }).into(),
         args: vec!["--loud".to_owned()],
@@ -69,9 +69,10 @@ fn provider_gets_complete_workload() {
         restart: Restart::Always,
         wall: Some(Span::secs(600)),
         reach: vec!["example.org:443".to_owned()],
+        purpose: message::Purpose::Other,
     };
-    assert_eq!(message::Workload::from(sample().workloads[0].replica(1)), message);
+    assert_eq!(sample().workloads[0].replica(1), message);
     let container = sample().workloads[1].replica(2);
     assert_eq!(container.name, "db-2");
-    assert_eq!(*container.original(), message::Image::Oci("docker.io/library/nginx:1.27".to_owned()));
+    assert_eq!(container.program, Program::Container("docker.io/library/nginx:1.27".to_owned()));
 }

@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used)]
 
 use kernel::Digest;
-use rear_proto::pod::Pod;
 
 use rear_proto::workload as message;
 
@@ -40,13 +39,13 @@ fn replicas_with_all_ports_are_pods_with_their_own_host_names() {
     for ports in ["all", "[all]", "[{ name: http, port: 80 }, all]"] {
         let open = intent("image: a", &format!("args: [b], replicas: 2, ports: {ports}")).unwrap();
         assert_eq!(open.abilities(), [Ability::AllPorts]);
-        let message::Image::Pod(text) = open.workloads[0].replica(2).original().clone() else { unreachable!() };
-        let pod = Pod::from_json(&text).unwrap();
+        let replica = open.workloads[0].replica(2);
+        let pod = replica.pod().unwrap();
         assert_eq!((pod.all_ports, pod.hostname.as_deref()), (true, Some("node-2")));
         assert_eq!(pod.containers[0].args, ["b"]);
     }
     let listed = intent("image: a", "replicas: 2, ports: [{ name: http, port: 80 }]").unwrap();
-    assert_eq!(*listed.workloads[0].replica(2).original(), message::Image::Oci("a".to_owned()));
+    assert_eq!(listed.workloads[0].replica(2).program, message::Program::Container("a".to_owned()));
     assert_eq!(listed.abilities(), []);
 }
 

@@ -2,10 +2,9 @@
 
 use kernel::{IntentId, Time, planted::Bug};
 use rear_proto::{
-    Record, RecordError, Row, Table,
-    record::{self, stored},
+    Record, RecordError, Row, Table, record,
     tasks::Attempt,
-    workload::{Cause, Status},
+    workload::{Reason, Status},
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,11 +23,11 @@ const OWN_ROW: u32 = u32::MAX;
 struct JobRecord {
     failed_attempts: u32,
     began: Option<Time>,
-    end: Option<(Time, stored::Status, Option<Cause>)>,
+    end: Option<(Time, Status)>,
     /// The slots that have something to remember.
     slots: Vec<SlotRecord>,
-    /// The job's final status, while the job collects its last results.
-    stopping: Option<(stored::Status, Option<Cause>)>,
+    /// Why the job stops, while it collects its last results.
+    stopping: Option<Reason>,
     interruptions: u32,
     is_stopped_by_user: bool,
     uses_allocations: bool,
@@ -83,11 +82,8 @@ impl Batch {
             is_stopped_by_user: self.is_stopped_by_user,
             uses_allocations: self.uses_allocations,
             edition: self.edition,
-            stopping: self
-                .stopping
-                .as_ref()
-                .map(|reason| (Status::Failed { reason: reason.clone() }.into(), reason.cause)),
-            end: self.end.clone().map(|(at, status)| (at, status.clone().into(), status.cause())),
+            stopping: self.stopping.clone(),
+            end: self.end.clone(),
             slots: slots.collect(),
         }
     }
@@ -120,12 +116,8 @@ impl Batch {
         self.began = began;
         self.interruptions = interruptions;
         self.is_stopped_by_user = is_stopped_by_user;
-        self.end = end.map(|(at, status, cause)| (at, Status::from(status).with_cause(cause)));
-        if let Some((status, cause)) = stopping
-            && let Status::Failed { reason } = Status::from(status).with_cause(cause)
-        {
-            self.stopping = Some(reason);
-        }
+        self.end = end;
+        self.stopping = stopping;
 
         self.show_job_end(set);
         for slot in &slots {
@@ -179,7 +171,7 @@ impl Batch {
 }
 
 impl Record for JobRecord {
-    const VERSION: u16 = 5;
+    const VERSION: u16 = 6;
 }
 
 pub(crate) fn key(intent: IntentId, number: u32) -> Vec<u8> {

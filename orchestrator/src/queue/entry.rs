@@ -129,7 +129,7 @@ impl QueueEntry {
         if is_exempt(set, index) || !set.is_live() {
             return;
         }
-        if refusal.is_eviction() {
+        if refusal.code() == Code::Evicted {
             // An eviction concerns only this intent. It must not hold up others, which the provider would accept.
             return self.forget_need();
         }

@@ -5,17 +5,13 @@
 use kernel::{IntentId, Quantity, Span, Time};
 use rear_proto::{Table, record, wire::codec, workload::Status};
 
-use crate::{
-    intent_state::IntentState,
-    replica::exit::{ExitRecord, ReplicaExit},
-};
+use crate::{intent_state::IntentState, replica::exit::ReplicaExit};
 
 #[test]
 fn exit_record_encoding_is_stable() {
-    let exits = include_str!("ended.v2.hex").lines().map(|row| {
-        let record: ExitRecord = record::decode(Table::Ended, &hex::decode(row).unwrap()).unwrap();
-        let exit = ReplicaExit::from(record);
-        assert_eq!(hex::encode(record::encode(&ExitRecord::from(exit.clone()))), row);
+    let exits = include_str!("ended.v3.hex").lines().map(|row| {
+        let exit: ReplicaExit = record::decode(Table::Ended, &hex::decode(row).unwrap()).unwrap();
+        assert_eq!(hex::encode(record::encode(&exit)), row);
         exit.status
     });
     assert_eq!(exits.collect::<Vec<_>>(), [Status::Succeeded, Status::Failed { reason: "exit 1".into() }]);

@@ -3,15 +3,14 @@
 use kernel::NodeId;
 use rear_proto::{
     Record,
-    record::stored,
-    workload::{Cause, LogLine, Status},
+    workload::{LogLine, Status},
 };
 use serde::{Deserialize, Serialize};
 
 use crate::view::Phase;
 
-/// How a replica ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// How a replica ended. Its fields change only with the version of its row.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplicaExit {
     /// Succeeded, or failed with a reason.
     pub(crate) status: Status,
@@ -35,31 +34,6 @@ impl ReplicaExit {
     }
 }
 
-/// Row of a replica that has ended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ExitRecord {
-    pub(crate) status: stored::Status,
-    pub(crate) node: Option<NodeId>,
-    pub(crate) lines: Vec<stored::LogLine>,
-    pub(crate) cause: Option<Cause>,
-}
-
-impl Record for ExitRecord {
-    const VERSION: u16 = 2;
-}
-
-impl From<ReplicaExit> for ExitRecord {
-    fn from(exit: ReplicaExit) -> Self {
-        let ReplicaExit { status, node, lines } = exit;
-        let cause = status.cause();
-        Self { status: status.into(), node, lines: lines.into_iter().map(Into::into).collect(), cause }
-    }
-}
-
-impl From<ExitRecord> for ReplicaExit {
-    fn from(record: ExitRecord) -> Self {
-        let ExitRecord { status, node, lines, cause } = record;
-        let status = Status::from(status).with_cause(cause).with_earlier_cause();
-        Self { status, node, lines: lines.into_iter().map(Into::into).collect() }
-    }
+impl Record for ReplicaExit {
+    const VERSION: u16 = 3;
 }

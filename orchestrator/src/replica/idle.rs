@@ -150,5 +150,5 @@ impl IdleData {
 
 /// Returns the name of the offered service, if the replica is an account at one.
 pub(super) fn service_of(replica: &Replica) -> Option<String> {
-    if let Program::Account { service } = replica.workload.program() { Some(service.clone()) } else { None }
+    if let Program::Account { service } = &replica.workload.program { Some(service.clone()) } else { None }
 }

@@ -8,10 +8,7 @@ use rear_proto::{
     workload::{LogLine, Status},
 };
 
-use super::{
-    exit::{ExitRecord, ReplicaExit},
-    state::Replica,
-};
+use super::{exit::ReplicaExit, state::Replica};
 use crate::{context::Context, messages::Effect};
 
 /// Maximum number of bytes for the logs of all ended and stopped runs together. Beyond that, the logs of the oldest
@@ -130,8 +127,7 @@ impl Replicas {
             if let Some(exit) = &replica.exit
                 && replica.slot.is_none()
             {
-                let record = ExitRecord::from(exit.clone());
-                cx.emit(Effect::Keep(Row::put(Table::Ended, exit_key(&cx.intent, index), &record)));
+                cx.emit(Effect::Keep(Row::put(Table::Ended, exit_key(&cx.intent, index), exit)));
             }
         }
     }
@@ -150,9 +146,9 @@ impl Replicas {
     /// # Errors
     /// If the record can't be read.
     pub(crate) fn restore_exit(&mut self, index: usize, bytes: &[u8]) -> Result<(), RecordError> {
-        let exit: ExitRecord = record::decode(Table::Ended, bytes)?;
+        let exit: ReplicaExit = record::decode(Table::Ended, bytes)?;
         if let Some(replica) = self.list.get_mut(index) {
-            replica.exit = Some(exit.into());
+            replica.exit = Some(exit);
         }
         Ok(())
     }

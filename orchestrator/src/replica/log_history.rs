@@ -7,12 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{IntentId, RequestId};
-use rear_proto::{
-    Record, RecordError, Row, Table,
-    limits::MAX_LINES,
-    record::{self, stored},
-    workload::LogLine,
-};
+use rear_proto::{Record, RecordError, Row, Table, limits::MAX_LINES, record, workload::LogLine};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -45,7 +40,7 @@ pub(crate) struct LogHistories {
 struct LogRecord {
     component: String,
     number: u16,
-    lines: Vec<stored::LogLine>,
+    lines: Vec<LogLine>,
     next: u64,
 }
 
@@ -122,8 +117,8 @@ impl LogHistories {
             let key = [cx.intent.as_bytes(), KEY_INFIX, name.as_bytes()].concat();
             cx.emit(Effect::Keep(match self.by_name.get(&name) {
                 Some(LogHistory { component, number, lines, next, .. }) => {
-                    let lines = lines.iter().cloned().map(Into::into).collect();
-                    let record = LogRecord { component: component.clone(), number: *number, lines, next: *next };
+                    let record =
+                        LogRecord { component: component.clone(), number: *number, lines: lines.clone(), next: *next };
                     Row::put(Table::Ended, key, &record)
                 }
                 None => Row::drop(Table::Ended, key),
@@ -137,7 +132,6 @@ impl LogHistories {
     /// If the record can't be read.
     pub(crate) fn restore(&mut self, name: &str, bytes: &[u8]) -> Result<(), RecordError> {
         let LogRecord { component, number, lines, next } = record::decode(Table::Ended, bytes)?;
-        let lines = lines.into_iter().map(Into::into).collect();
         let history = LogHistory { component, number, lines, next, latest_run: LatestRun::Stopped };
         self.by_name.insert(name.to_owned(), history);
         Ok(())

@@ -1,11 +1,11 @@
 //! What a provider can do. Offers and selectors carry each ability as a word among the runtimes.
 
 use rear_proto::{
-    library,
-    pod::COMPOSE,
+    library::{self, Reference},
+    pod::{COMPOSE, VolumeSource},
     selector::{Field, Filter, WordTest},
     tasks::WORKERS,
-    workload::CONTAINERS,
+    workload::{CONTAINERS, Deployment, Program},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +60,26 @@ impl Ability {
     /// What a machine with Docker or Podman can do besides running containers.
     pub const OF_ENGINES: [Self; 6] =
         [Self::LibraryImages, Self::LibraryFiles, Self::AllPorts, Self::Udp, Self::Workers, Self::Compose];
+
+    /// Returns what a workload's program needs of a provider besides the [driver](Deployment::runtime).
+    pub fn needed_by(workload: &Deployment) -> Vec<Self> {
+        let (has_images, has_files) = match &workload.program {
+            Program::Component { mounts, .. } => (false, !mounts.is_empty()),
+            Program::Container(image) => (Reference::is_one(image), false),
+            Program::Pod(pod) => (
+                pod.all_containers().any(|container| Reference::is_one(&container.image)),
+                pod.volumes.iter().any(|volume| matches!(volume.source, VolumeSource::Library { .. })),
+            ),
+            Program::Account { .. } => (false, false),
+        };
+        let needs = [
+            has_images.then_some(Self::LibraryImages),
+            has_files.then_some(Self::LibraryFiles),
+            workload.has_worker().then_some(Self::Workers),
+            workload.needs_compose().then_some(Self::Compose),
+        ];
+        needs.into_iter().flatten().collect()
+    }
 
     pub const fn word(self) -> &'static str {
         match self {

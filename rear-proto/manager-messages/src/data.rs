@@ -1,31 +1,7 @@
 //! The data of workloads that outlasts them.
 
-use kernel::{AllocationId, FlavourId, Key, Span};
-use rear_proto::data::Deletion;
+use kernel::{AllocationId, FlavourId, Key};
 use serde::{Deserialize, Serialize};
-
-/// The parts of a workload that stay when it is stopped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Keep {
-    /// Nothing: its data is deleted for this reason.
-    Nothing(Deletion),
-    /// Its data, for the stated time: persistent volumes, or its account at a service. Its owner has finished with it.
-    Data,
-    /// Its data and its stopped containers. Its owner means to come back, so the data may become overdue instead of expiring.
-    Wanted,
-    /// All that and, if it has ended, its result: the final status and the last lines of its log.
-    All,
-}
-
-impl Keep {
-    /// Returns the reason for deleting the data; `None` if it stays.
-    pub const fn deletion(self) -> Option<Deletion> {
-        match self {
-            Self::Nothing(reason) => Some(reason),
-            Self::Data | Self::Wanted | Self::All => None,
-        }
-    }
-}
 
 /// What the stopped workloads of an allocation have left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,17 +28,6 @@ pub struct RemoteData {
     pub origin: FlavourId,
     /// The order whose channel key names the data.
     pub channel: Key,
-}
-
-/// How a provider treats the data of its customer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct DataTerms {
-    /// How long it keeps the data after the contract.
-    pub kept_for: Span,
-    /// Whether it has data from before.
-    pub is_there: bool,
-    /// Whether data that its owner has not deleted becomes overdue after that time, instead of expiring.
-    pub becomes_overdue: bool,
 }
 
 /// The measured bytes of an allocation that has a storage budget.

@@ -13,12 +13,7 @@ use rear_proto::{
     workload::{LogLine, Status},
 };
 
-use crate::{
-    allocations::Lifetime,
-    buying::Outlook,
-    cluster::ClusterId,
-    data::{DataPlace, DataTerms},
-};
+use crate::{DataTerms, allocations::Lifetime, buying::Outlook, cluster::ClusterId, data::DataPlace};
 
 /// All messages to the orchestrator from other managers.
 #[derive(Debug, Clone)]

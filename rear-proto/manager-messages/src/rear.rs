@@ -12,8 +12,9 @@ use rear_proto::{
 };
 
 use crate::{
+    DataTerms,
     buying::{BoughtContract, Preferences, SearchOptions},
-    data::{DataTerms, DiskUse, LeftData, RemoteData},
+    data::{DiskUse, LeftData, RemoteData},
     offers::PeerOutcome,
     partners::{Customer, Share},
 };

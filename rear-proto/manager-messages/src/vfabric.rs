@@ -11,7 +11,7 @@ use rear_proto::{
     workload::Reason,
 };
 
-use crate::{buying::FoundContract, data::Keep, deployment::Deployment};
+use crate::{Deployment, Keep, buying::FoundContract};
 
 /// All messages to the Virtual Fabric Manager from other managers.
 #[derive(Debug, Clone)]

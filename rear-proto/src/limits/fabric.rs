@@ -1,16 +1,18 @@
 //! Validation of messages between two Virtual Fabric Managers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    MAX_ARGUMENT, MAX_ARGUMENTS, MAX_ARGUMENTS_TOTAL, MAX_DEADLINE, MAX_LINE, MAX_LINES, MAX_PORTS, MAX_TEXT, at_most,
-    extensions, label, longest, malformed, name, steps, text, words,
+    MAX_ACCOUNTS, MAX_ARGUMENT, MAX_ARGUMENTS, MAX_ARGUMENTS_TOTAL, MAX_DEADLINE, MAX_LINE, MAX_LINES, MAX_PORTS,
+    MAX_TEXT, MAX_VOLUME_LIST, MAX_WARNINGS, at_most, label, longest, malformed, name, steps, text, words,
 };
 use crate::{
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    pod::{Pod, check_mounts},
+    account::NamedAccount,
+    fabric::{Deploy, FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage, Report},
+    pod::{MAX_POD, Pod, check_mounts},
     refusal::{Code, Refusal},
-    workload::{Image, Status, Workload},
+    wire::codec,
+    workload::{Deployment, LogLine, Program, Status},
 };
 
 impl FabricRequestMessage {
@@ -19,19 +21,19 @@ impl FabricRequestMessage {
     /// # Errors
     /// `TooLarge` or `Malformed`, with a sentence that names the problem.
     pub fn validate(&self) -> Result<(), Refusal> {
-        extensions(&self.extensions)?;
         match &self.request {
-            FabricRequest::Deploy(workload) => workload.validate(),
-            FabricRequest::Undeploy { workload } => label("workload name", workload),
-            FabricRequest::Status { workload, status } => {
-                label("workload name", workload)?;
-                status.validate()
+            FabricRequest::Deploy(deploy) => deploy.validate(),
+            FabricRequest::Undeploy(undeploy) => label("workload name", &undeploy.workload),
+            FabricRequest::Status(update) => {
+                label("workload name", &update.workload)?;
+                text("reason for the eviction", update.eviction.as_deref().unwrap_or_default(), MAX_TEXT)?;
+                update.report.validate()
             }
             FabricRequest::Logs { workload, wait, .. } => {
                 label("workload name", workload)?;
                 longest("waiting time", *wait, MAX_DEADLINE)
             }
-            FabricRequest::ResourceRequest { .. } | FabricRequest::Close | FabricRequest::Returned => Ok(()),
+            FabricRequest::ResourceRequest(_) | FabricRequest::Close | FabricRequest::Returned => Ok(()),
         }
     }
 }
@@ -43,13 +45,13 @@ impl FabricResponseMessage {
     /// `TooLarge` or `Malformed`, with a sentence that names the problem.
     pub fn validate(&self) -> Result<(), Refusal> {
         steps(&self.steps)?;
-        extensions(&self.extensions)?;
         match &self.answer {
-            FabricResponse::ResourceOffer { runtimes, .. } => words("runtimes", runtimes),
-            FabricResponse::Deployed(status) => status.validate(),
-            FabricResponse::Logs { lines, .. } => {
-                at_most("log lines", lines.len(), MAX_LINES)?;
-                lines.iter().try_for_each(|line| text("log line", &line.text, MAX_LINE))
+            FabricResponse::ResourceOffer(offer) => words("runtimes", &offer.runtimes),
+            FabricResponse::Deployed(report) => report.validate(),
+            FabricResponse::Logs { lines, .. } => log_lines(lines),
+            FabricResponse::Undeployed(left) => {
+                volume_list(&left.used)?;
+                log_lines(&left.lines)
             }
             FabricResponse::Refused(refusal) => refusal.validate(),
             FabricResponse::Missing(_) | FabricResponse::Done => Ok(()),
@@ -57,7 +59,23 @@ impl FabricResponseMessage {
     }
 }
 
-impl Workload {
+impl Deploy {
+    /// Checks the workload and its accounts.
+    ///
+    /// # Errors
+    /// `TooLarge` or `Malformed`, with a sentence that names the problem.
+    pub fn validate(&self) -> Result<(), Refusal> {
+        self.workload.validate()?;
+        at_most("bytes in the workload's credentials for services", codec::size(&self.accounts), MAX_ACCOUNTS)?;
+        for NamedAccount { name, account } in &self.accounts {
+            label("service name", name)?;
+            account.validate()?;
+        }
+        Ok(())
+    }
+}
+
+impl Deployment {
     /// Checks the names, sizes and numbers of a workload: its ports must be distinct, and its environment variables
     /// valid.
     ///
@@ -65,18 +83,13 @@ impl Workload {
     /// `TooLarge` or `Malformed`, with a sentence that names the problem.
     pub fn validate(&self) -> Result<(), Refusal> {
         label("workload name", &self.name)?;
-        match &self.image {
-            Image::Wasm { .. } => {}
-            Image::Oci(reference) => name("image reference", reference)?,
-            Image::Pod(text) => drop(Pod::from_json(text)?),
-            Image::Service { name: service, extensions: more } => {
-                name("service name", service)?;
-                extensions(more)?;
-            }
-            Image::Component { mounts, extensions: more, .. } => {
+        match &self.program {
+            Program::Component { mounts, .. } => {
                 check_mounts(mounts).map_err(|why| Refusal::new(Code::Malformed, why))?;
-                extensions(more)?;
             }
+            Program::Container(reference) => name("image reference", reference)?,
+            Program::Pod(pod) => pod.validate()?,
+            Program::Account { service } => name("service name", service)?,
         }
         self.validate_ports()?;
         at_most("arguments", self.args.len(), MAX_ARGUMENTS)?;
@@ -113,11 +126,33 @@ impl Workload {
     }
 }
 
-impl Status {
-    fn validate(&self) -> Result<(), Refusal> {
-        match self {
-            Self::Failed { reason } | Self::BackingOff { reason, .. } => text("reason", reason.text(), MAX_TEXT),
-            Self::Starting | Self::Running | Self::Succeeded | Self::Stopped => Ok(()),
-        }
+impl Pod {
+    /// Checks the size and the contents of a pod.
+    ///
+    /// # Errors
+    /// `TooLarge` or `Malformed`, with a sentence that names the problem.
+    pub fn validate(&self) -> Result<(), Refusal> {
+        at_most("bytes in the pod's specification", self.to_json().len(), MAX_POD)?;
+        self.check().map_err(|why| Refusal::new(Code::Malformed, format!("invalid pod: {why}")))
     }
+}
+
+impl Report {
+    fn validate(&self) -> Result<(), Refusal> {
+        if let Status::Failed { reason } | Status::BackingOff { reason, .. } = &self.status {
+            text("reason", reason.text(), MAX_TEXT)?;
+        }
+        volume_list(&self.data.used)?;
+        volume_list(&self.data.capacities)?;
+        at_most("bytes in the warnings", codec::size(&self.data.warnings), MAX_WARNINGS)
+    }
+}
+
+fn volume_list(sizes: &BTreeMap<String, u64>) -> Result<(), Refusal> {
+    at_most("bytes in a list of volumes", codec::size(sizes), MAX_VOLUME_LIST)
+}
+
+fn log_lines(lines: &[LogLine]) -> Result<(), Refusal> {
+    at_most("log lines", lines.len(), MAX_LINES)?;
+    lines.iter().try_for_each(|line| text("log line", &line.text, MAX_LINE))
 }

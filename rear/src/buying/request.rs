@@ -362,7 +362,7 @@ impl Search {
 
         // The offer may have shown more than is left. A search that runs nothing needs no room, so it tries again with
         // an empty partition.
-        let lacks_room = matches!(code, Code::Unavailable | Code::QuotaExceeded);
+        let lacks_room = matches!(code, Code::Unavailable | Code::QuotaExceeded | Code::Evicted);
         if lacks_room && self.is_idle() && !attempt.partition.is_zero() {
             return self.queue.push_front(Attempt { partition: Resources::default(), ..attempt });
         }
@@ -377,7 +377,6 @@ impl Search {
         // An offer from the index may be outdated, above all at a relay, whose own sellers change. If a discovery
         // reports the offer again, it is worth another attempt.
         let is_outdated = match code {
-            _ if refusal.is_eviction() => false,
             Code::NotFound => true,
             Code::Unavailable | Code::Closed | Code::Expired => self.rounds == 0 && !attempt.direct,
             _ => false,
@@ -390,7 +389,7 @@ impl Search {
             self.excluded.insert(attempt.flavour);
         }
 
-        if attempt.direct && responded && code == Code::Unavailable {
+        if attempt.direct && responded && matches!(code, Code::Unavailable | Code::Evicted) {
             self.refused_by_owner.insert(attempt.capacity);
             self.queue.retain(|other| other.capacity != attempt.capacity);
             self.postponed.retain(|other| other.capacity != attempt.capacity);
@@ -428,7 +427,7 @@ impl Search {
                 format!("{problem}; use `tombolo volume export` to download the data that the provider still has"),
             );
         }
-        if let Some((_, eviction)) = self.refusals.iter().find(|(_, refusal)| refusal.is_eviction()) {
+        if let Some((_, eviction)) = self.refusals.iter().find(|(_, refusal)| refusal.code() == Code::Evicted) {
             return eviction.clone();
         }
 
@@ -489,7 +488,7 @@ impl Search {
 
 /// If a refusal names an ordered amount that is larger than the amount needed, adds that the order was rounded up.
 fn explained(refusal: Refusal, need: &Resources, ordered: &Resources) -> Refusal {
-    if refusal.is_eviction() {
+    if refusal.code() == Code::Evicted {
         return refusal;
     }
 
@@ -544,7 +543,8 @@ const fn concerns_path(code: Code) -> bool {
         | Code::PriceTooLow
         | Code::CurrencyMismatch
         | Code::NotShared
-        | Code::QuotaExceeded => false,
+        | Code::QuotaExceeded
+        | Code::Evicted => false,
     }
 }
 
@@ -555,7 +555,7 @@ const fn uninformativeness(code: Code) -> u8 {
         Code::PriceTooLow | Code::CurrencyMismatch => 0,
         Code::BelowMinimum | Code::NotAStep | Code::TooLarge => 1,
         // The user has to ask another party.
-        Code::NotAMember | Code::NotShared | Code::QuotaExceeded => 2,
+        Code::NotAMember | Code::NotShared | Code::QuotaExceeded | Code::Evicted => 2,
         // Something is broken.
         Code::ClockSkew | Code::Storage | Code::UnsupportedVersion | Code::Malformed => 3,
         Code::LoopDetected | Code::HopLimit | Code::KeyReused => 4,

@@ -158,8 +158,10 @@ impl Requests {
         // On a machine of this domain, guests are no obstacle: the real order will preempt them.
         let can_preempt = attempt.is_of_domain() && probe.reclaimable.is_some_and(|room| room.holds(&more).is_ok());
         match refusal.code() {
-            Code::Unavailable if can_preempt && !attempt.silent => self.pass_probe(cx, id),
-            Code::Unavailable | Code::QuotaExceeded if !attempt.silent => self.fail(cx, id, lacking(&more, refusal)),
+            Code::Unavailable | Code::Evicted if can_preempt && !attempt.silent => self.pass_probe(cx, id),
+            Code::Unavailable | Code::QuotaExceeded | Code::Evicted if !attempt.silent => {
+                self.fail(cx, id, lacking(&more, refusal))
+            }
             _ => return false,
         }
         true

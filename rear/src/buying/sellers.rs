@@ -133,7 +133,7 @@ impl Sellers {
         let Some(search) = &request.search else { return };
         let Some(attempt) = &search.current else { return };
         let source = attempt.source;
-        if refusal.is_eviction() {
+        if refusal.code() == Code::Evicted {
             return;
         }
         // While another path to the same offer is left to try, the fault may lie with the path rather than the offer.

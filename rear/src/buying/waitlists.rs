@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kernel::{FlavourId, Key, NodeId, Resources, Span, Time};
 use manager_messages::ToContract;
-use rear_proto::{Refusal, Selector};
+use rear_proto::{Code, Refusal, Selector};
 
 use super::{request::Search, standby_round::Target};
 use crate::{
@@ -116,7 +116,7 @@ impl Waitlists {
     /// Handles the refusal of a standby order. The offer was known to be full, so this is no fault of the seller.
     pub(super) fn refused(&mut self, now: Time, me: NodeId, search: &mut Search, refusal: &Refusal) {
         search.standby.note_refusal(refusal);
-        if refusal.is_eviction() {
+        if refusal.code() == Code::Evicted {
             // The user should learn that the workload is evicted, so this counts like the refusal of an ordinary order.
             search.record_failure(me, refusal.clone());
             return;

@@ -5,7 +5,7 @@
 //! when it fits an offer that it didn't fit before, or else after a pause. A restart forgets all shortfalls.
 
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
-use rear_proto::Refusal;
+use rear_proto::{Code, Refusal};
 
 use super::{allocations::Allocations, consumer::Consumer, offers::Offers};
 use crate::allocation::{Allocation, Role};
@@ -70,7 +70,8 @@ impl User {
 
 /// Returns the explanation for a customer. It continues the sentence "the workload was".
 pub(crate) fn no_room() -> Refusal {
-    Refusal::eviction(
+    Refusal::new(
+        Code::Evicted,
         "stopped because its provider's cluster has no machine with room for it, or none that can mount its volumes",
     )
 }

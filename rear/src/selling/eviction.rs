@@ -94,7 +94,7 @@ impl Eviction {
     /// Returns what the workload's customer is told. `domain` is the name of this node's domain.
     pub(crate) fn refusal(&self, domain: &str) -> Refusal {
         let reason = self.reason.as_ref().map_or_else(String::new, |reason| format!(": \"{reason}\""));
-        Refusal::eviction(format!("stopped by the machine's owner ({domain}){reason}"))
+        Refusal::new(Code::Evicted, format!("stopped by the machine's owner ({domain}){reason}"))
     }
 
     /// Returns whether a sale runs the evicted workload, and so has to end.

@@ -2,7 +2,6 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `agreement.rs` | the ids of the two clusters, as they travel in the contract's channel |
 //! | `objects.rs` | Liqo's objects and labels |
 //! | `provider.rs` | at the provider: observes Liqo's objects, and carries out the decisions |
 //! | `verdict.rs`, `usage.rs` | the decisions about slices; the pods that use sold capacity |
@@ -12,7 +11,6 @@
 //!
 //! The buyer's part is in the crate `virtual-node`.
 
-mod agreement;
 mod bindings;
 mod objects;
 mod provider;
@@ -21,8 +19,9 @@ mod survey;
 mod usage;
 mod verdict;
 
+pub use rear_proto::liqo::{Answer, ClusterId, Obstacle};
+
 pub use self::{
-    agreement::{Answer, ClusterId, Obstacle},
     bindings::Bindings,
     objects::{Condition, Kind, Slice, TAINT, VIRTUAL_NODE, new_slice, own_cluster, slice_name, tenant_namespace},
     provider::{Observed, Provider},

@@ -11,7 +11,7 @@ use agent::{Command, Event, Output};
 use kernel::{AllocationId, Span, Ticket, Time};
 use orchestrator::Phase;
 use rear_proto::{
-    extensions::resource_offer::{DATA, OVERDUE},
+    data::DataTerms,
     fabric::{FabricRequest, FabricResponse},
 };
 use vfabric::messages::{Instance, Keep, RuntimeCommand, RuntimeEvent};
@@ -65,7 +65,7 @@ impl Custody {
                 other => self.owners.record(node, other),
             },
             Event::ContractRequest { ticket, contract, message }
-                if !self.owners.is_empty() && matches!(message.request, FabricRequest::ResourceRequest { .. }) =>
+                if !self.owners.is_empty() && matches!(message.request, FabricRequest::ResourceRequest(_)) =>
             {
                 self.peerings.extend(allocation(contract.0).map(|id| ((node, *ticket), id)));
             }
@@ -84,10 +84,9 @@ impl Custody {
         match output {
             Output::FabricReply { ticket, response } => {
                 if let Some(allocation) = self.peerings.remove(&(node, *ticket))
-                    && matches!(response.answer, FabricResponse::ResourceOffer { .. })
+                    && let FabricResponse::ResourceOffer(offer) = &response.answer
                 {
-                    let (kept_for, _) = DATA.read(&response.extensions).unwrap_or_default();
-                    let becomes_overdue = OVERDUE.read(&response.extensions).is_some();
+                    let DataTerms { kept_for, becomes_overdue, .. } = offer.data.unwrap_or_default();
                     self.told.insert((node, allocation), Terms { kept_for, becomes_overdue });
                 }
                 Ok(())

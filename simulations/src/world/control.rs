@@ -233,7 +233,7 @@ impl World {
         contract: ContractId,
         request: FabricRequest,
     ) -> bool {
-        let message = FabricRequestMessage { request, tell: false, extensions: Default::default() };
+        let message = FabricRequestMessage::from(request);
         if message.validate().is_err() || !self.is_up(to) {
             return false;
         }

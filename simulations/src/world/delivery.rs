@@ -229,7 +229,7 @@ impl World {
 
     /// Responds inside a channel without the agent.
     pub(super) fn respond_in_channel(&mut self, at: NodeNo, back: ReturnPath, answer: FabricResponse) {
-        let (body, _) = self.body(FabricResponseMessage { answer, steps: Vec::new(), extensions: Default::default() });
+        let (body, _) = self.body(FabricResponseMessage::from(answer));
         self.send_channel_response(at, back, body);
     }
 

@@ -4,7 +4,7 @@ use agent::Event;
 use kernel::Span;
 use rear_proto::{
     data::{DataReport, PodOptions},
-    workload::{Cause, Image, Reason, Status},
+    workload::{Cause, Program, Reason, Status},
 };
 use vfabric::{
     Deployment,
@@ -77,13 +77,14 @@ impl World {
     }
 
     fn accept_instance(&mut self, node: NodeNo, instance: Instance, workload: Deployment, options: PodOptions) {
-        match workload.original() {
-            Image::Wasm { digest, .. } if !self.node(node).modules.contains(digest) => {
+        match &workload.program {
+            Program::Container(_) => return,
+            Program::Component { mounts, .. } if !mounts.is_empty() => return,
+            Program::Component { digest, .. } if !self.node(node).modules.contains(digest) => {
                 let missing = RuntimeEvent::Missing { instance, digest: *digest };
                 return self.send_local(node, 1, 5, Event::Runtime(missing));
             }
-            Image::Wasm { .. } | Image::Pod(_) | Image::Service { .. } => {}
-            Image::Oci(_) | Image::Component { .. } => return,
+            Program::Component { .. } | Program::Pod(_) | Program::Account { .. } => {}
         }
         if !self.node_mut(node).running.instances.insert(instance.clone()) {
             return self.record_violation(

@@ -6,12 +6,13 @@ use kernel::{ContractId, Digest, Key, NodeId, Quantity, QueryId, Resources, Rng,
 use orchestrator::Phase;
 use rear_proto::{
     Code, Contract, Endorsement, Epoch, Mode, Money, Order, Purchase, RenewalRequest, Request, Reserved, Signed,
-    fabric::FabricRequest,
+    data::Keep,
+    fabric::{FabricRequest, Report, StatusUpdate, Undeploy},
     local::Side,
     membership::Role,
     message::{EndReason, Join, Keepalive, List, PurchaseRequest, Release, Renew, Reserve, Scope},
     price::Rate,
-    workload::{Image, Restart, Status, Workload},
+    workload::{Deployment, Program, Restart, Status},
 };
 use simulations::plan::NodeNo;
 
@@ -207,9 +208,12 @@ impl MaliciousMember {
     /// Sends a request inside a channel, its own or another's.
     fn send_in_channel(&mut self, world: &mut World, contract: ContractId) {
         let name = self.one_of(&["web", "x", "", "a.b", "UPPER"]).to_owned();
-        let workload = Workload {
+        let workload = Deployment {
             name: name.clone(),
-            image: self.one_of(&[Image::Wasm { digest: Digest::of(b"web"), size: 3 }, Image::Oci("x".to_owned())]),
+            program: self.one_of(&[
+                Program::Component { digest: Digest::of(b"web"), size: 3, mounts: Default::default() },
+                Program::Container("x".to_owned()),
+            ]),
             resources: self.resources(),
             ports: Vec::new(),
             args: Vec::new(),
@@ -217,16 +221,22 @@ impl MaliciousMember {
             restart: Restart::Always,
             wall: Some(self.span()),
             reach: Vec::new(),
+            purpose: rear_proto::workload::Purpose::Other,
         };
         let request = match self.rng.below(8) {
-            0..3 => FabricRequest::ResourceRequest { contract },
-            3 | 4 => FabricRequest::Deploy(workload),
-            5 => FabricRequest::Undeploy { workload: name },
+            0..3 => FabricRequest::open(contract),
+            3 | 4 => FabricRequest::deploy(workload, Default::default()),
+            5 => FabricRequest::Undeploy(Undeploy { workload: name, keep: Keep::Data, wants_log: false }),
             6 => FabricRequest::Logs { workload: name, from: u64::MAX, wait: self.span() },
             _ => self.one_of(&[
                 FabricRequest::Close,
                 FabricRequest::Returned,
-                FabricRequest::Status { workload: name, status: Status::Running },
+                FabricRequest::Status(Box::new(StatusUpdate {
+                    workload: name,
+                    report: Report { status: Status::Running, data: Default::default() },
+                    notice: None,
+                    eviction: None,
+                })),
             ]),
         };
         let to = self.one_of(&[0, 0, 0, VICTIM]);

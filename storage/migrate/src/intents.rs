@@ -10,11 +10,14 @@ use intent::{
     Schedule, Service, ServicePort, UsedService, Workload,
 };
 use kernel::{AllocationId, ContractId, Digest, FlavourId, IntentId, Key, NodeId, Quantity, Span, Time};
-use rear_proto::{Action, data::Lifetimes, local::Placement, record::stored, wire::codec};
+use rear_proto::{Action, data::Lifetimes, local::Placement, price::Rate, wire::codec};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::decode;
+use crate::{
+    decode,
+    workloads::{self, OldImage, OldWorkload},
+};
 
 /// The JSON in a row of version 16.
 #[derive(Serialize, Deserialize)]
@@ -34,7 +37,7 @@ pub(crate) fn to_json(bytes: &[u8]) -> Result<Vec<u8>, String> {
 impl LegacyRecord {
     fn intent(self) -> Result<Intent, String> {
         let StoredIntent { name, mut workloads, place, ceiling, term } = self.intent;
-        let capacity = workloads.pop_if(|component| component.workload.image == stored::Image::Capacity);
+        let capacity = workloads.pop_if(|component| component.workload.image == OldImage::Capacity);
         let schedules = self.scheduled.schedules.into_iter().map(Schedule::try_from).collect::<Result<_, _>>()?;
         let mut components = Vec::new();
         for (index, stored) in workloads.into_iter().enumerate() {
@@ -44,13 +47,13 @@ impl LegacyRecord {
 
         let mut intent = Intent {
             place: place.into(),
-            ceiling: ceiling.map(Into::into),
+            ceiling,
             term,
             wait: self.added.wait,
             away: self.contact.away,
             services: self.names.services.into_iter().map(|service| restored_service(service, &self.unready)).collect(),
             namespace: self.names.namespace,
-            capacity: capacity.map(|component| component.workload.resources.into()),
+            capacity: capacity.map(|component| component.workload.resources),
             within: self.capacity.within,
             schedules,
             run: self.scheduled.run.map(|(of, schedule, at)| Run { of, schedule, at }),
@@ -295,7 +298,7 @@ struct Gpus {
     /// The conditions on GPUs, as a selector.
     filters: String,
     /// The highest price for each GPU.
-    ceiling: Option<stored::Rate>,
+    ceiling: Option<Rate>,
 }
 
 /// Fields added in version 12.
@@ -408,7 +411,7 @@ enum StoredDataPlace {
 struct StoredUse {
     name: String,
     service: String,
-    ceiling: Option<stored::Rate>,
+    ceiling: Option<Rate>,
 }
 
 /// Jobs that run at certain times.
@@ -448,14 +451,14 @@ struct StoredIntent {
     name: String,
     workloads: Vec<StoredComponent>,
     place: StoredPlace,
-    ceiling: Option<stored::Rate>,
+    ceiling: Option<Rate>,
     term: Span,
 }
 
 /// One workload of an intent, with its number of replicas.
 #[derive(Clone, Serialize, Deserialize)]
 struct StoredComponent {
-    workload: stored::Workload,
+    workload: OldWorkload,
     replicas: u16,
 }
 
@@ -578,7 +581,7 @@ impl Networks {
 impl Gpus {
     fn add_to(self, intent: &mut Intent) -> Result<(), String> {
         intent.place.gpu = self.filters.parse()?;
-        intent.gpu_ceiling = self.ceiling.map(Into::into);
+        intent.gpu_ceiling = self.ceiling;
         Ok(())
     }
 }
@@ -653,7 +656,7 @@ impl From<StoredProtocol> for Protocol {
 impl From<StoredUse> for UsedService {
     fn from(stored: StoredUse) -> Self {
         let StoredUse { name, service, ceiling } = stored;
-        Self { name, service, ceiling: ceiling.map(Into::into) }
+        Self { name, service, ceiling }
     }
 }
 
@@ -699,23 +702,19 @@ impl From<StoredPlace> for Constraints {
     }
 }
 
-fn restored_workload(workload: stored::Workload) -> Result<Workload, String> {
-    let stored::Workload { name, image, resources, ports, args, env, restart, wall, reach } = workload;
+fn restored_workload(workload: OldWorkload) -> Result<Workload, String> {
+    let OldWorkload { name, image, resources, ports, args, env, restart, wall, reach } = workload;
     let image = match image {
-        stored::Image::Wasm { digest, size } => Image::Wasm { digest, size, mounts: BTreeMap::new() },
-        stored::Image::Component { digest, size, mounts } => Image::Wasm { digest, size, mounts },
-        stored::Image::Oci(reference) => Image::Oci(reference),
-        // Don't use `Pod::from_json`, which applies the current checks: a pod that an earlier release accepted could
-        // then keep the node from starting. The pod's provider still checks it.
-        stored::Image::Pod(text) => {
-            Image::Pod(serde_json::from_str(&text).map_err(|error| format!("the pod '{name}' is unreadable: {error}"))?)
-        }
-        stored::Image::Capacity | stored::Image::Service(_) => {
+        OldImage::Wasm { digest, size } => Image::Wasm { digest, size, mounts: BTreeMap::new() },
+        OldImage::Component { digest, size, mounts } => Image::Wasm { digest, size, mounts },
+        OldImage::Oci(reference) => Image::Oci(reference),
+        OldImage::Pod(text) => Image::Pod(Box::new(workloads::pod(&name, &text)?)),
+        OldImage::Capacity | OldImage::Service(_) => {
             return Err(format!("the workload '{name}' has no image"));
         }
     };
-    let ports = ports.into_iter().map(|stored::Port { name, port }| Port::tcp(name, port)).collect();
-    Ok(Workload { ports, args, env, restart, wall, reach, ..Workload::new(name, image, resources.into()) })
+    let ports = ports.into_iter().map(|(name, port)| Port::tcp(name, port)).collect();
+    Ok(Workload { ports, args, env, restart, wall, reach, ..Workload::new(name, image, resources) })
 }
 
 #[cfg(test)]

@@ -16,7 +16,13 @@
 
 use kernel::{AllocationId, ContractId, NodeId, Span, Ticket};
 use manager_messages::{ToOrchestrator, ToRear};
-use rear_proto::{Code, Refusal, Trace, lending::NoticeCause, local::Placement, story::Action};
+use rear_proto::{
+    Code, Epoch, Refusal, Trace,
+    fabric::{FabricRequest, FabricResponse, ResourceOffer},
+    lending::NoticeCause,
+    local::Placement,
+    story::Action,
+};
 
 use super::{
     Consumer,
@@ -27,7 +33,6 @@ use crate::{
     messages::Effect,
     pending_requests::{Purpose, RequestResult, lost_at},
     timers::Timer,
-    wire::{Offer, Request, Response},
 };
 
 impl Consumer {
@@ -44,7 +49,7 @@ impl Consumer {
             match peering.phase {
                 Phase::Opening(_) | Phase::Resuming(_) => return,
                 Phase::Open | Phase::Reopening(_) => {
-                    cx.emit(Effect::Peered { allocation, contract, data: peering.data(), trace });
+                    cx.emit(Effect::Peered { allocation, contract, data: peering.data, trace });
                     return;
                 }
                 Phase::Lost => {}
@@ -92,7 +97,7 @@ impl Consumer {
         let Some((trace, deadline)) = peering.next_request(cx.now, timeout) else { return };
 
         cx.requests.forget(peering.attempt.pending);
-        let id = cx.send(contract, Purpose::Peering(contract), Request::Open { contract }, deadline, trace);
+        let id = cx.send(contract, Purpose::Peering(contract), FabricRequest::open(contract), deadline, trace);
         peering.attempt.pending = Some(id);
         peering.silence.record_sent(cx.now);
         cx.timers.set(Timer::Peering(contract), lost_at(cx.now, deadline));
@@ -118,8 +123,8 @@ impl Consumer {
         result: RequestResult,
     ) {
         match result {
-            RequestResult::Answer(Response::Offer(offer)) => {
-                self.opened(cx, contract, &offer);
+            RequestResult::Answer(FabricResponse::ResourceOffer(offer), version) => {
+                self.opened(cx, contract, &offer, version);
                 self.handle_notice(cx, contract, offer.notice);
             }
             RequestResult::Refused(refusal) => {
@@ -138,16 +143,17 @@ impl Consumer {
     }
 
     /// Handles the provider's offer, which confirms that the peering is open.
-    fn opened(&mut self, cx: &mut Context<'_>, contract: ContractId, offer: &Offer) {
+    fn opened(&mut self, cx: &mut Context<'_>, contract: ContractId, offer: &ResourceOffer, version: Option<Epoch>) {
         self.heard(cx, contract);
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
-        peering.terms = Some(offer.terms);
+        peering.data = offer.data;
+        peering.longest_grace = Some(offer.longest_grace);
 
-        let effect = peering.handle_offer(offer.version.map(|version| version.starts));
+        let effect = peering.handle_offer(version.map(|version| version.starts));
         if effect == OfferEffect::First {
             let Peering { allocation, trace, .. } = *peering;
             cx.emit(Effect::StepDone(trace, Action::ConsumerTold));
-            cx.emit(Effect::Peered { allocation, contract, data: peering.data(), trace });
+            cx.emit(Effect::Peered { allocation, contract, data: peering.data, trace });
         }
         cx.timers.set(Timer::Peering(contract), cx.now + self.config.check_interval());
 
@@ -245,7 +251,7 @@ impl Consumer {
             ));
         }
 
-        cx.respond(ticket, Response::DONE);
+        cx.respond(ticket, FabricResponse::Done);
         if reopens {
             self.reopen_now(cx, contract);
         }

@@ -13,9 +13,9 @@ use std::collections::BTreeSet;
 use kernel::{AllocationId, ContractId, Digest, RequestId, Span, Ticket};
 use manager_messages::{Deployment, Keep, ToOrchestrator};
 use rear_proto::{
-    Code, Refusal, Trace,
+    Code, Epoch, Refusal, Trace,
     data::DataOptions,
-    lending::NoticeCause,
+    fabric::{FabricRequest, FabricResponse, Report, StatusUpdate},
     local::Placement,
     workload::{Cause, Reason, Status},
 };
@@ -30,7 +30,6 @@ use crate::{
     replicas::Replica,
     shutdown::ORDER_INTERVAL,
     timers::Timer,
-    wire::{Report, Request, Response},
 };
 
 /// How many times a component may be sent to a provider for one Deploy: more than once, because the provider may have
@@ -97,7 +96,7 @@ impl Consumer {
 
         // `report_data` only reports changes. Resetting what it has reported makes it report everything again.
         let data = std::mem::take(&mut replica.data);
-        replica.report_data(cx, request, data);
+        replica.report_data(cx, request, data.printable());
 
         if replica.log.is_closed() {
             if let Some(status) = replica.status.clone() {
@@ -165,12 +164,8 @@ impl Consumer {
             return;
         }
 
-        let terms = peering.terms.unwrap_or_default();
-        cx.emit(Effect::Orchestrator(ToOrchestrator::Terms {
-            request,
-            data: terms.data,
-            longest_grace: terms.longest_grace,
-        }));
+        let longest_grace = peering.longest_grace.unwrap_or_default();
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Terms { request, data: peering.data, longest_grace }));
 
         let room_may_free_up = !self.stopping_under(contract).is_empty();
         let Some(replica) = self.replicas.get_mut(&request) else { return };
@@ -182,7 +177,7 @@ impl Consumer {
         let mut port_numbers = BTreeSet::new();
         workload.ports.retain(|port| port_numbers.insert(port.port));
 
-        let deploy = Request::Deploy { workload, options: replica.options, version: Some(replica.deploy_version) };
+        let deploy = FabricRequest::deploy(*workload, replica.options).versioned(replica.deploy_version);
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::Deploying(request), deploy, deadline, Trace::None);
         self.set_pending(cx, request, id, deadline);
@@ -227,11 +222,13 @@ impl Consumer {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let Placement::Remote(contract) = replica.on else { return };
         match result {
-            RequestResult::Answer(Response::Deployed(report)) => {
+            RequestResult::Answer(FabricResponse::Deployed(report), version) => {
                 self.replicas.mark_accepted(cx, request);
-                self.handle_report(cx, request, report);
+                self.handle_report(cx, request, report, version);
             }
-            RequestResult::Answer(Response::Missing(digest)) => self.send_component(cx, request, contract, digest),
+            RequestResult::Answer(FabricResponse::Missing(digest), _) => {
+                self.send_component(cx, request, contract, digest)
+            }
             RequestResult::Refused(refusal) if matches!(refusal.code(), Code::Closed | Code::NotFound) => {
                 // The provider has forgotten the peering, and with it the replica.
                 replica.attempt.succeeded();
@@ -278,7 +275,7 @@ impl Consumer {
         result: RequestResult,
     ) {
         match result {
-            RequestResult::Answer(Response::Done { .. }) => self.send_remote_deploy(cx, request),
+            RequestResult::Answer(FabricResponse::Done, _) => self.send_remote_deploy(cx, request),
             RequestResult::Answer(..) => {
                 self.replicas.fail(cx, request, Reason::new(Cause::NotStarted, result.into_refusal().to_string()));
             }
@@ -308,35 +305,36 @@ impl Consumer {
     }
 
     /// Handles a provider's Status request.
-    #[allow(clippy::too_many_arguments, reason = "these are the fields of the request")]
     pub(crate) fn handle_provider_status(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
-        workload: &str,
-        report: Report,
-        notice: Option<(Span, NoticeCause)>,
-        eviction: Option<String>,
+        update: StatusUpdate,
+        version: Option<Epoch>,
     ) -> Result<(), Refusal> {
+        let StatusUpdate { workload, report, notice, eviction } = update;
         self.peering_of(contract)?;
-        let Some(request) = self.replicas.named(Placement::Remote(contract), workload) else {
+        let Some(request) = self.replicas.named(Placement::Remote(contract), &workload) else {
             return Err(Refusal::new(Code::NotFound, "no such workload is deployed under this contract"));
         };
 
         self.handle_notice(cx, contract, notice);
         if let Some(text) = eviction {
-            cx.emit(Effect::Orchestrator(ToOrchestrator::Evicted { request, refusal: Refusal::eviction(text) }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Evicted {
+                request,
+                refusal: Refusal::new(Code::Evicted, text),
+            }));
         }
-        self.handle_report(cx, request, report);
-        cx.respond(ticket, Response::DONE);
+        self.handle_report(cx, request, report, version);
+        cx.respond(ticket, FabricResponse::Done);
         Ok(())
     }
 
     /// Handles a provider's report on a replica, unless a later report has arrived first. A report without a version is
     /// always accepted.
-    fn handle_report(&mut self, cx: &mut Context<'_>, request: RequestId, report: Report) {
-        let Report { status, data, version } = report;
+    fn handle_report(&mut self, cx: &mut Context<'_>, request: RequestId, report: Report, version: Option<Epoch>) {
+        let Report { status, data } = report;
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         if version.is_some() {
             if replica.status_version >= version {
@@ -349,7 +347,7 @@ impl Consumer {
                 peering.latest_version = peering.latest_version.max(version);
             }
         }
-        self.replicas.report_data(cx, request, data);
+        self.replicas.report_data(cx, request, data.printable());
         self.handle_status(cx, request, status);
     }
 

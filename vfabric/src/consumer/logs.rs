@@ -2,7 +2,11 @@
 //! that has ended.
 
 use kernel::{RequestId, Span, Ticket};
-use rear_proto::{Code, Refusal, Trace, local::Placement};
+use rear_proto::{
+    Code, Refusal, Trace,
+    fabric::{FabricRequest, FabricResponse},
+    local::Placement,
+};
 
 use super::Consumer;
 use crate::{
@@ -12,7 +16,6 @@ use crate::{
     pending_requests::{Purpose, RequestResult, lost_at},
     provider::Provider,
     timers::Timer,
-    wire::{Request, Response},
 };
 
 /// How many requests for the last lines may fail before this node gives up. By then the provider is gone or has lost
@@ -45,7 +48,7 @@ impl Consumer {
                 provider.read_own_log(cx, ticket, Instance { allocation, workload }, from, wait);
             }
             Placement::Remote(contract) => {
-                let message = Request::Logs { workload, from, wait };
+                let message = FabricRequest::Logs { workload, from, wait };
                 let deadline = wait.plus(self.config.answer_within);
                 let id = cx.send(contract, Purpose::Logs(ticket), message, deadline, Trace::None);
                 cx.timers.set(Timer::Logs(id), lost_at(cx.now, deadline));
@@ -63,7 +66,7 @@ impl Consumer {
     ) {
         cx.timers.cancel(&Timer::Logs(id));
         let result = match result {
-            RequestResult::Answer(Response::Logs { lines, next, .. }) => Ok((lines, next)),
+            RequestResult::Answer(FabricResponse::Logs { lines, next }, _) => Ok((lines, next)),
             other => Err(other.into_refusal()),
         };
         cx.emit(Effect::Respond { ticket, result });
@@ -75,7 +78,8 @@ impl Consumer {
         let Placement::Remote(contract) = replica.on else { return };
         let LogTail::Reading(reader) = &replica.log else { return };
 
-        let message = Request::Logs { workload: replica.workload.name.clone(), from: reader.from(), wait: Span::ZERO };
+        let message =
+            FabricRequest::Logs { workload: replica.workload.name.clone(), from: reader.from(), wait: Span::ZERO };
         cx.requests.forget(replica.attempt.pending.take());
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::LastLines(request), message, deadline, Trace::None);
@@ -97,7 +101,7 @@ impl Consumer {
         let LogTail::Reading(reader) = &mut replica.log else { return };
 
         let retry_pause = match result {
-            RequestResult::Answer(Response::Logs { lines, next, .. }) => {
+            RequestResult::Answer(FabricResponse::Logs { lines, next }, _) => {
                 let has_more = reader.take(lines, next);
                 if has_more {
                     return self.request_last_lines(cx, request);

@@ -4,7 +4,7 @@ use kernel::{AllocationId, ClockCorrection, NodeId, Rebase, Span, Time};
 use manager_messages::DataTerms;
 use rear_proto::{Epoch, Trace};
 
-use crate::{timers::Tries, wire::Terms};
+use crate::timers::Tries;
 
 /// How many times in a row a provider must report the contract as unknown before the peering counts as lost. A
 /// restarted provider may respond before it has restored all its state, which takes a moment.
@@ -20,8 +20,10 @@ pub(crate) struct Peering {
     pub(crate) latest_version: Option<Epoch>,
     /// The remote party's number of starts in its latest offer.
     pub(crate) start_count: Option<u32>,
-    /// The terms in the remote party's latest offer.
-    pub(crate) terms: Option<Terms>,
+    /// How the provider treats data after the contract, according to its latest offer.
+    pub(crate) data: Option<DataTerms>,
+    /// The longest grace period in that offer; `None` before the first one.
+    pub(crate) longest_grace: Option<Span>,
     /// When the peering was last requested because the remote party reported a restart.
     pub(crate) restart_request_at: Option<Time>,
     pub(crate) trace: Trace,
@@ -97,17 +99,13 @@ impl Peering {
             phase,
             latest_version,
             start_count: None,
-            terms: None,
+            data: None,
+            longest_grace: None,
             restart_request_at: None,
             trace,
             attempt: Tries::default(),
             silence: Silence::default(),
         }
-    }
-
-    /// Returns how the remote party treats data; `None` if it keeps none, or hasn't made an offer yet.
-    pub(crate) fn data(&self) -> Option<DataTerms> {
-        self.terms?.data
     }
 
     /// Returns the story and the timeout for the next request to the provider; `None` if the peering is lost.

@@ -7,7 +7,14 @@
 
 use kernel::{ContractId, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
-use rear_proto::{Code, Epoch, Trace, data::StopOrder, local::Placement, workload::LogLine};
+use rear_proto::{
+    Code, Epoch, Trace,
+    data::DataStatus,
+    data::StopOrder,
+    fabric::{FabricRequest, FabricResponse, Undeploy},
+    local::Placement,
+    workload::LogLine,
+};
 
 use super::{Consumer, peering::Phase};
 use crate::{
@@ -19,7 +26,6 @@ use crate::{
     replicas::report_last_use,
     shutdown::{GATHERING, ORDER_INTERVAL},
     timers::{Timer, Tries},
-    wire::{Request, Response},
 };
 
 /// How much longer than its grace period a workload may take to stop, before it counts as unreachable.
@@ -173,7 +179,7 @@ impl Consumer {
         if peering.silence.lasts >= self.config.lease {
             return None;
         }
-        Some(peering.terms?.longest_grace)
+        peering.longest_grace
     }
 
     /// Notes that the orchestrator does not wait for this replica to stop.
@@ -213,11 +219,11 @@ impl Consumer {
             return self.report_stopped(cx, request, false);
         }
 
-        let version = Some(replica.undeploy_version);
         let workload = replica.workload.clone();
         // Once the orchestrator has stopped waiting for the lines, the provider keeps them for the next start.
         let wants_log = replica.wants_log && !replica.reported;
-        let undeploy = Request::Undeploy { workload, keep: replica.keep, wants_log, version };
+        let undeploy = FabricRequest::Undeploy(Undeploy { workload, keep: replica.keep, wants_log })
+            .versioned(replica.undeploy_version);
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::Undeploying(request), undeploy, deadline, Trace::None);
         replica.attempt.pending = Some(id);
@@ -231,12 +237,11 @@ impl Consumer {
         result: &RequestResult,
     ) {
         let is_done = match result {
-            RequestResult::Answer(response) => {
-                if let Response::Done { used } | Response::Logs { used, .. } = response {
-                    report_last_use(cx, request, used.clone());
-                }
-                if let Response::Logs { lines, .. } = response {
-                    self.report_stopped_log(cx, request, lines);
+            RequestResult::Answer(response, _) => {
+                if let FabricResponse::Undeployed(left) = response {
+                    let data = DataStatus { used: left.used.clone(), ..DataStatus::default() };
+                    report_last_use(cx, request, data.printable().used);
+                    self.report_stopped_log(cx, request, &left.lines);
                 }
                 true
             }

@@ -72,9 +72,9 @@ pub(crate) fn well_formed(workload: &Deployment) -> Result<(), Refusal> {
 
 /// Returns the texts that count towards `MAX_TEXT`.
 fn texts(workload: &Deployment) -> impl Iterator<Item = &str> {
-    let reference = match workload.program() {
+    let reference = match &workload.program {
         // The size of a pod was checked on arrival.
-        Program::Component { .. } | Program::Pod(_) | Program::InvalidPod(_) => "",
+        Program::Component { .. } | Program::Pod(_) => "",
         Program::Container(reference) => reference,
         Program::Account { service } => service,
     };

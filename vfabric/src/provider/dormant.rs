@@ -12,11 +12,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{AllocationId, Quantity, Resources};
-use manager_messages::{Deployment, Keep, LeftData, ToRear};
+use manager_messages::{Keep, LeftData, ToRear};
 use rear_proto::{
     Row, Table,
     data::{DataReport, Lifetimes, PodOptions},
-    workload::{Restart, Status, Workload},
+    workload::Restart,
 };
 
 use super::{
@@ -35,8 +35,6 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(crate) struct Dormant {
     pub(crate) record: WorkloadRecord,
-    /// The record's workload, in its decoded form.
-    pub(crate) workload: Deployment,
     /// Whether the runtime has removed the workload's programs and measured its data. That must have happened after
     /// this node started, and after the last stream to the workload's volumes.
     is_down: bool,
@@ -45,12 +43,11 @@ pub(crate) struct Dormant {
 impl Dormant {
     /// Makes an entry of a row from before a restart.
     pub(crate) fn restored(mut record: WorkloadRecord) -> Self {
-        let workload = Deployment::from(Workload::from(record.workload.clone()));
         // The rows of earlier versions don't say whether the workload has data, so assume data of an unknown size.
-        if record.data.is_none() && declares_data(&workload) {
+        if record.data.is_none() && declares_data(&record.workload) {
             record.data = Some(0);
         }
-        Self { record, workload, is_down: false }
+        Self { record, is_down: false }
     }
 
     /// Makes an entry of a stopped workload and the data that the runtime has `left` of it. Returns `None` if nothing
@@ -60,22 +57,22 @@ impl Dormant {
         let has_data = left.is_some() || !hosted.data.volumes.is_empty();
         hosted.data.note(left.unwrap_or_default());
         let record = hosted.last_record(has_data).reduced(hosted.keep)?;
-        Some(Self { record, workload: *hosted.workload, is_down: true })
+        Some(Self { record, is_down: true })
     }
 
     /// Makes an entry of a workload that the runtime hasn't accepted. Returns `None` if the workload can't have data
     /// from an earlier start.
     pub(crate) fn unstarted(hosted: HostedWorkload) -> Option<Self> {
         let record = hosted.last_record(hosted.may_have_data()).reduced(Keep::Wanted)?;
-        Some(Self { record, workload: *hosted.workload, is_down: false })
+        Some(Self { record, is_down: false })
     }
 
     /// Returns whether the workload has files or an account that its owner hasn't given up. The owner gives up a
     /// worker's results by deleting them, so any that are left count.
     fn is_wanted(&self) -> bool {
         let has_files = !self.record.volumes.is_empty() || self.record.lifetimes == Lifetimes::Docker;
-        let has_data = self.record.data.is_some() && (has_files || declares_data(&self.workload));
-        has_data && (self.record.keep() >= Keep::Wanted || self.workload.has_worker())
+        let has_data = self.record.data.is_some() && (has_files || declares_data(&self.record.workload));
+        has_data && (self.record.keep() >= Keep::Wanted || self.record.workload.has_worker())
     }
 
     /// Returns the effect that stores the record.
@@ -86,14 +83,14 @@ impl Dormant {
     /// Returns whether a repeated Deploy must not start the workload again.
     pub(crate) fn has_ended(&self) -> bool {
         let WorkloadRecord { end, is_stopped, resumes, .. } = &self.record;
-        let runs_once = self.workload.restart == Restart::Never && !resumes;
+        let runs_once = self.record.workload.restart == Restart::Never && !resumes;
         !is_stopped && (end.is_some() || runs_once)
     }
 
     /// Returns whether the workload's containers may have outlived the previous run of this node.
     pub(crate) fn may_run(&self) -> bool {
         let WorkloadRecord { end, lines, data, is_stopped, .. } = &self.record;
-        let is_live_pod = end.is_none() && lines.is_empty() && self.workload.has_containers();
+        let is_live_pod = end.is_none() && lines.is_empty() && self.record.workload.has_containers();
         !self.is_down && !is_stopped && (data.is_some() || is_live_pod)
     }
 
@@ -116,16 +113,16 @@ impl Dormant {
 
     /// Converts the entry into a hosted workload, so that it can be stopped like any other.
     pub(super) fn hosted(self) -> HostedWorkload {
-        let mut hosted = HostedWorkload::new(Box::new(self.workload));
+        let mut hosted = HostedWorkload::new(Box::new(self.record.workload.clone()));
         hosted.stored = true;
         hosted.keep = self.record.keep();
         hosted.data = HostedData::restored(&self.record);
 
-        let WorkloadRecord { end, lines, cause, had_extra_time, .. } = self.record;
+        let WorkloadRecord { end, lines, had_extra_time, .. } = self.record;
         hosted.had_extra_time = had_extra_time;
         if let Some(end) = end {
-            hosted.status = Some(Status::from(end).with_cause(cause));
-            hosted.log = LogTail::Read(lines.into_iter().map(Into::into).collect());
+            hosted.status = Some(end);
+            hosted.log = LogTail::Read(lines);
         }
         hosted
     }
@@ -133,10 +130,10 @@ impl Dormant {
     /// Converts the entry of a workload that must not run again into a hosted workload with a final status, which is
     /// then the answer to any repeated Deploy.
     fn ended(self) -> HostedWorkload {
-        let mut hosted = HostedWorkload::new(Box::new(self.workload));
+        let mut hosted = HostedWorkload::new(Box::new(self.record.workload.clone()));
         hosted.status = Some(self.record.end_after_restart());
         hosted.data = HostedData::restored(&self.record);
-        hosted.log = LogTail::Read(self.record.lines.into_iter().map(Into::into).collect());
+        hosted.log = LogTail::Read(self.record.lines);
         hosted.stored = true;
         hosted.restored = true;
         hosted

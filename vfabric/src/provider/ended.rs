@@ -9,8 +9,8 @@ use kernel::{Resources, Span};
 use manager_messages::{Keep, is_storage_only};
 use rear_proto::{
     Row, Table,
-    data::{DataOptions, PodOptions},
-    workload::{Cause, LogLine, Reason, Restart, Status, Workload},
+    data::{DataOptions, DataStatus, PodOptions},
+    workload::{Cause, LogLine, Reason, Restart, Status},
 };
 
 use super::{
@@ -22,7 +22,6 @@ use super::{
 };
 use crate::{
     context::Context,
-    data_status::DataStatus,
     last_lines::{LogTail, Part},
     messages::{Effect, Instance, RuntimeCommand},
     replicas::Replicas,
@@ -184,10 +183,9 @@ impl HostedWorkload {
     /// Returns the record to store.
     fn record(&self, has_data: bool) -> WorkloadRecord {
         WorkloadRecord {
-            workload: Workload::from((*self.workload).clone()).into(),
-            end: self.status.clone().filter(Status::is_final).map(Into::into),
-            lines: self.log.lines().iter().cloned().map(Into::into).collect(),
-            cause: self.status.as_ref().and_then(Status::cause),
+            workload: (*self.workload).clone(),
+            end: self.status.clone().filter(Status::is_final),
+            lines: self.log.lines().to_vec(),
             data: has_data.then_some(self.data.bytes),
             is_stopped: false,
             is_paused: false,
@@ -211,7 +209,7 @@ impl HostedWorkload {
         let is_job = workload.has_containers() && workload.restart != Restart::Always && workload.ports.is_empty();
         let owner_may_return = has_data || is_job || self.runs_once();
         if record.lines.is_empty() && owner_may_return {
-            record.lines = self.data.unread_log.iter().cloned().map(Into::into).collect();
+            record.lines.clone_from(&self.data.unread_log);
         }
         record
     }

@@ -5,7 +5,7 @@
 //! recognised by its *fingerprint*: a hash of its name and its program.
 
 use kernel::{AllocationId, Key};
-use manager_messages::Deployment;
+use manager_messages::{Deployment, Program};
 use rear_proto::{
     Refusal,
     wire::codec,
@@ -29,7 +29,7 @@ impl Provider {
     pub fn fingerprints(&self, id: AllocationId) -> Vec<Key> {
         let hosted = self.workloads_on(id).map(|(_, hosted)| &*hosted.workload);
         let survivors =
-            self.dormant.on(id).filter(|(_, dormant)| dormant.may_run()).map(|(_, dormant)| &dormant.workload);
+            self.dormant.on(id).filter(|(_, dormant)| dormant.may_run()).map(|(_, dormant)| &dormant.record.workload);
         hosted.chain(survivors).map(fingerprint).collect()
     }
 
@@ -89,5 +89,14 @@ fn fingerprint(workload: &Deployment) -> Key {
     // Leave out a worker's name, which differs between the workers of one job. The job's key, which is part of each
     // worker's pod, identifies them.
     let name = if workload.has_worker() { "" } else { &workload.name };
-    Key::derive("fingerprint", &[name.as_bytes(), &codec::encode(workload.original())])
+
+    // Stored evictions contain fingerprints, so these bytes must never change.
+    let program = match &workload.program {
+        Program::Component { digest, size, mounts } if mounts.is_empty() => codec::encode(&(0u8, digest, size)),
+        Program::Container(image) => codec::encode(&(1u8, image)),
+        Program::Pod(pod) => codec::encode(&(2u8, pod.to_json())),
+        Program::Account { service } => codec::encode(&(3u8, service, 0u8)),
+        Program::Component { digest, size, mounts } => codec::encode(&(4u8, digest, size, mounts, 0u8)),
+    };
+    Key::derive("fingerprint", &[name.as_bytes(), &program])
 }

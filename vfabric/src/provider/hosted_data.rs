@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use manager_messages::Deployment;
 use rear_proto::{
-    data::{DataOptions, DataReport, StorageBudget, VolumeState},
+    data::{DataOptions, DataReport, DataStatus, StorageBudget, VolumeState},
     workload::LogLine,
 };
 
 use super::record::{VolumeRecord, WorkloadRecord};
-use crate::data_status::DataStatus;
 
 #[derive(Debug, Default)]
 pub(crate) struct HostedData {
@@ -44,8 +43,7 @@ impl HostedData {
 
         let state = if record.volumes.is_empty() { None } else { Some(VolumeState::Present) };
         // The lines of a workload that has ended belong to its result. Any other lines are an unread log.
-        let unread_log =
-            if record.end.is_none() { record.lines.iter().cloned().map(Into::into).collect() } else { Vec::new() };
+        let unread_log = if record.end.is_none() { record.lines.clone() } else { Vec::new() };
 
         Self {
             options,

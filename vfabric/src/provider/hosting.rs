@@ -4,7 +4,8 @@ use kernel::{AllocationId, ContractId, Digest, RequestId, Span, planted::Bug};
 use manager_messages::{Deployment, Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
-    data::{DataOptions, DataReport, Lifetimes},
+    data::{DataOptions, DataReport, DataStatus, Lifetimes},
+    fabric::FabricResponse,
     workload::{Cause, Reason, Status},
 };
 
@@ -20,12 +21,10 @@ use super::{
 use crate::{
     config::Config,
     context::Context,
-    data_status::DataStatus,
     last_lines::{LogTail, Part, TailReader},
     messages::{Effect, Instance, RuntimeCommand},
     replicas::{Replicas, report_last_use},
     timers::{Timer, Tries},
-    wire::Response,
 };
 
 impl Provider {
@@ -217,7 +216,7 @@ impl Provider {
             replicas.fail(cx, request, Reason::new(Cause::NotStarted, text));
         }
         for ticket in waiting {
-            cx.respond(ticket, Response::Missing(digest));
+            cx.respond(ticket, FabricResponse::Missing(digest));
         }
         self.remove_hosted(cx, instance, Dormant::unstarted);
         self.continue_vacating(cx, replicas, instance.allocation);

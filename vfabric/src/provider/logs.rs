@@ -6,7 +6,12 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, Span, Ticket};
-use rear_proto::{Code, Refusal, workload::LogLine};
+use rear_proto::{
+    Code, Refusal,
+    data::DataStatus,
+    fabric::{FabricResponse, Undeployed},
+    workload::LogLine,
+};
 
 use super::Provider;
 use crate::{
@@ -14,7 +19,6 @@ use crate::{
     messages::{Effect, Instance, RuntimeCommand},
     replicas::Replicas,
     timers::Timer,
-    wire::Response,
 };
 
 /// Limit for the bytes of lines in one response: half of the limit for a frame.
@@ -82,7 +86,7 @@ impl Provider {
         // the stored row. If the row has none for this request, remember where the log ends.
         let end_of_stored_log = match self.lines_from_disk(&instance, from) {
             Some((lines, next)) if !lines.is_empty() || wait == Span::ZERO => {
-                cx.respond(ticket, Response::Logs { lines, next, used: BTreeMap::new() });
+                cx.respond(ticket, FabricResponse::Logs { lines, next });
                 return Ok(());
             }
             Some((_, next)) => Some(next),
@@ -122,7 +126,7 @@ impl Provider {
             Some(Reader::Own(ticket)) => cx.emit(Effect::Respond { ticket, result: Ok((lines, next)) }),
             Some(Reader::Customer(ticket, _)) => {
                 let (lines, next) = cut(lines, next);
-                cx.respond(ticket, Response::Logs { lines, next, used: BTreeMap::new() });
+                cx.respond(ticket, FabricResponse::Logs { lines, next });
             }
             Some(Reader::LastLines(instance)) => self.last_lines_read(cx, replicas, &instance, lines, next),
             None => {}
@@ -156,15 +160,16 @@ impl Provider {
     }
 
     /// Returns the confirmation of an Undeploy. `used` has the bytes that are left in each volume.
-    pub(super) fn undeploy_response(&self, instance: &Instance, used: BTreeMap<String, u64>) -> Response {
+    pub(super) fn undeploy_response(&self, instance: &Instance, used: BTreeMap<String, u64>) -> FabricResponse {
+        let used = DataStatus { used, ..DataStatus::default() }.within_limits().used;
+        let mut left = Undeployed { used, lines: Vec::new() };
         if let Some(hosted_allocation) = self.hosted_allocations.get(&instance.allocation)
             && let Some((_, lines)) = hosted_allocation.stopped_logs.iter().find(|(name, _)| *name == instance.workload)
             && let Some(last) = lines.last()
         {
-            let (lines, next) = cut(lines.clone(), last.seq.saturating_add(1));
-            return Response::Logs { lines, next, used };
+            (left.lines, _) = cut(lines.clone(), last.seq.saturating_add(1));
         }
-        Response::Done { used }
+        FabricResponse::Undeployed(left)
     }
 
     /// Refuses a customer's pending log requests when its contract has ended.

@@ -1,7 +1,4 @@
 //! The stored record of a workload, which keeps a restart from running it again.
-//!
-//! The record has types of its own, so a new field in Deploy does not change it. To store such a field, raise the
-//! record's version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +8,7 @@ use rear_proto::{
     Record, RecordError, Table,
     application::ApplicationName,
     data::{Lifetimes, StopOrder},
-    record::stored::{LogLine, Status, Workload},
-    workload::{self, Cause, Reason},
+    workload::{Cause, Deployment, LogLine, Program, Reason, Status},
 };
 use serde::{Deserialize, Serialize};
 
@@ -22,13 +18,11 @@ use crate::messages::Instance;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WorkloadRecord {
     /// The started workload. A Deploy with the same content is answered with `end`.
-    pub(crate) workload: Workload,
+    pub(crate) workload: Deployment,
     /// How the workload ended; `None` if it was started and had not ended.
     pub(crate) end: Option<Status>,
     /// The last lines of the workload's log.
     pub(crate) lines: Vec<LogLine>,
-    /// The cause of the workload's end, if it has failed.
-    pub(crate) cause: Option<Cause>,
     /// The bytes of the workload's data on this node, as far as they are known; `None` if it has no data.
     pub(crate) data: Option<u64>,
     /// Whether the consumer has stopped the workload, so that only its data matters.
@@ -58,28 +52,16 @@ pub(crate) struct VolumeRecord {
 }
 
 impl Record for WorkloadRecord {
-    const VERSION: u16 = 7;
+    const VERSION: u16 = 8;
 }
 
 impl WorkloadRecord {
     /// Makes a record for data whose workload is known only by its name.
     pub(crate) fn unknown(name: String) -> Self {
-        let workload = workload::Workload {
-            name,
-            image: workload::Image::Oci(String::new()),
-            resources: Default::default(),
-            ports: Vec::new(),
-            args: Vec::new(),
-            env: Default::default(),
-            restart: workload::Restart::Always,
-            wall: None,
-            reach: Vec::new(),
-        };
         Self {
-            workload: workload.into(),
+            workload: Deployment::new(name, Program::Container(String::new())),
             end: None,
             lines: Vec::new(),
-            cause: None,
             data: Some(0),
             is_stopped: true,
             is_paused: true,
@@ -115,11 +97,8 @@ impl WorkloadRecord {
     }
 
     /// Returns how the workload ended, as seen after a restart of this node.
-    pub(crate) fn end_after_restart(&self) -> workload::Status {
-        match self.end.clone() {
-            Some(end) => workload::Status::from(end).with_cause(self.cause).with_earlier_cause(),
-            None => workload::Status::Failed { reason: Reason::new(Cause::Lost, RESTARTED) },
-        }
+    pub(crate) fn end_after_restart(&self) -> Status {
+        self.end.clone().unwrap_or_else(|| Status::Failed { reason: Reason::new(Cause::Lost, RESTARTED) })
     }
 }
 

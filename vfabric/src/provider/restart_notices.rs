@@ -13,14 +13,13 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, NodeId};
-use rear_proto::Trace;
+use rear_proto::{Trace, fabric::FabricRequest};
 
 use crate::{
     config::Config,
     context::Context,
     pending_requests::{Purpose, RequestResult, lost_at},
     timers::{Timer, Tries},
-    wire::Request,
 };
 
 /// The contracts whose customers have yet to learn that this node restarted.
@@ -57,7 +56,7 @@ impl RestartNotices {
             return self.delay(cx, contract);
         }
 
-        let request = Request::Restarted { version: Some(cx.versions.next()) };
+        let request = FabricRequest::Returned.versioned(cx.versions.next());
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::RestartNotice(contract), request, deadline, Trace::None);
         notice.attempt.pending = Some(id);
@@ -66,7 +65,7 @@ impl RestartNotices {
 
     pub(crate) fn handle_response(&mut self, cx: &mut Context<'_>, contract: ContractId, result: &RequestResult) {
         match result {
-            RequestResult::Answer(_) => self.stop(cx, contract),
+            RequestResult::Answer(..) => self.stop(cx, contract),
             // The consumer, or a relay in between, may have restarted too. Retries go on for as long as the contract
             // lives.
             RequestResult::Refused(_) | RequestResult::NoResponse(_) => self.delay(cx, contract),

@@ -4,11 +4,19 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{AllocationId, ContractId, NodeId, Quantity, Resources, Ticket};
+use std::sync::Arc;
+
+use kernel::{AllocationId, ContractId, NodeId, Quantity, Resources, Span, Ticket};
 use manager_messages::{
-    COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, Deployment, FoundContract, Keep, ToContract, is_storage_only,
+    COLLECTOR_CPU, COLLECTOR_MEMORY, DataTerms, Deployment, FoundContract, Keep, Program, ToContract, is_storage_only,
 };
-use rear_proto::{Code, Epoch, Refusal, Trace, data::DataOptions, limits::MAX_LABEL, story::Action};
+use rear_proto::{
+    Code, Epoch, Refusal, Trace,
+    data::{DataOptions, Deletion},
+    fabric::{FabricResponse, ResourceOffer},
+    limits::MAX_LABEL,
+    story::Action,
+};
 
 use super::{
     Provider,
@@ -20,7 +28,6 @@ use super::{
 use crate::{
     context::Context,
     messages::{Effect, Instance},
-    wire::{Offer, Response, Terms},
 };
 
 /// A customer's peering request that waits until Contract has looked up the contract.
@@ -129,19 +136,18 @@ impl Provider {
     /// Confirms that a peering is open. The offer's version tells the customer whether this node has restarted.
     fn send_offer(&self, cx: &mut Context<'_>, ticket: Ticket, trace: Trace, allocation: AllocationId) {
         let Some(tenant) = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::tenant) else { return };
-        let terms = Terms {
-            data: Some(DataTerms { is_there: self.has_data(allocation), ..tenant.terms }),
-            longest_grace: self.config.longest_grace(tenant.notice_period),
-        };
-        let offer = Offer {
+        let terms = DataTerms { is_there: self.has_data(allocation), ..tenant.terms };
+        let offer = ResourceOffer {
             resources: tenant.partition,
             runtimes: self.config.runtimes.clone(),
-            version: Some(cx.versions.next()),
+            data: (terms.kept_for > Span::ZERO).then_some(terms),
+            longest_grace: self.config.longest_grace(tenant.notice_period),
             notice: self.notice_for_customer(cx.now, allocation),
-            terms,
+            liqo: None,
         };
+        let version = cx.versions.next();
         cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
-        cx.respond(ticket, Response::Offer(Box::new(offer)));
+        cx.respond(ticket, FabricResponse::ResourceOffer(Box::new(offer)).versioned(version));
     }
 
     /// Refuses the requests for a peering that will not open.
@@ -296,6 +302,8 @@ impl Provider {
             hosted_allocation.record_undeploy(name, version);
         }
 
+        // A customer can only delete data as its owner, and its Undeploy always discards the workload's result.
+        let keep = if keep.deletion().is_some() { Keep::Nothing(Deletion::Owner) } else { keep.min(Keep::Wanted) };
         let is_stopping = self.stop_here(cx, &instance, keep);
         if !is_stopping {
             self.confirm_undeploy(cx, ticket, &instance);
@@ -328,7 +336,18 @@ impl Provider {
 /// Returns whether a repeated Deploy asks for the workload that is already hosted.
 fn is_same_workload(hosted: &Deployment, requested: &Deployment) -> bool {
     // Ignore the field `stdin`. The pod lacks it if an earlier version has stored and started the workload.
-    hosted == requested || hosted.clone().without_stdin() == requested.clone().without_stdin()
+    hosted == requested || without_stdin(hosted) == without_stdin(requested)
+}
+
+fn without_stdin(workload: &Deployment) -> Deployment {
+    let mut workload = workload.clone();
+    if let Program::Pod(pod) = &mut workload.program {
+        let pod = Arc::make_mut(pod);
+        for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+            container.stdin = false;
+        }
+    }
+    workload
 }
 
 /// Lets a request wait, and refuses the oldest waiting request if there are too many.

@@ -4,16 +4,19 @@
 //! the old one, and if two messages cross, their versions tell the customer which is the later.
 
 use kernel::{ContractId, NodeId, Ticket};
-use rear_proto::{Code, Refusal, Trace, workload::Status};
+use rear_proto::{
+    Code, Refusal, Trace,
+    data::DataStatus,
+    fabric::{FabricRequest, FabricResponse, Report, StatusUpdate},
+    workload::Status,
+};
 
 use super::Provider;
 use crate::{
     context::Context,
-    data_status::DataStatus,
     messages::Instance,
     pending_requests::{Purpose, RequestResult, lost_at},
     timers::Timer,
-    wire::{Report, Request, Response},
 };
 
 impl Provider {
@@ -41,17 +44,18 @@ impl Provider {
             return;
         }
         let Some(status) = hosted.status.clone() else { return };
-        let data = hosted.data.status.clone();
+        let data = hosted.data.status.within_limits();
 
         // This push replaces any that is still pending.
         cx.requests.forget(hosted.push.pending.take());
 
-        let message = Request::Status {
+        let update = StatusUpdate {
             workload: instance.workload.clone(),
-            report: Report { status, data, version: Some(cx.versions.next()) },
+            report: Report { status, data },
             notice: self.notice_for_customer(cx.now, instance.allocation),
             eviction: self.eviction(instance.allocation).map(Refusal::text),
         };
+        let message = FabricRequest::Status(Box::new(update)).versioned(cx.versions.next());
         let deadline = self.config.answer_within;
         let id = cx.send(contract, Purpose::Push(instance.clone()), message, deadline, Trace::None);
         if let Some(hosted) = self.hosted(instance) {
@@ -128,6 +132,7 @@ impl Provider {
 
 /// Responds to a Deploy with the instance's current status.
 pub(super) fn reply_deployed(cx: &mut Context<'_>, ticket: Ticket, status: Status, data: DataStatus) {
-    let version = Some(cx.versions.next());
-    cx.respond(ticket, Response::Deployed(Report { status, data, version }));
+    let report = Report { status, data: data.within_limits() };
+    let version = cx.versions.next();
+    cx.respond(ticket, FabricResponse::Deployed(report).versioned(version));
 }

@@ -218,7 +218,7 @@ impl Provider {
 
         let must_leave = self.notices.contains_key(&id) || self.eviction(id).is_some();
         let has_workloads = !allocation.workloads.is_empty();
-        let has_stopped_worker = self.dormant.on(id).any(|(_, dormant)| dormant.workload.has_worker());
+        let has_stopped_worker = self.dormant.on(id).any(|(_, dormant)| dormant.record.workload.has_worker());
         (must_leave && has_workloads) || has_stopped_worker
     }
 

@@ -68,7 +68,11 @@ impl Provider {
     /// and that its owner hasn't deployed again yet.
     pub fn survivor(&self, instance: &Instance) -> Option<&manager_messages::Deployment> {
         let dormant = self.dormant.get(instance)?;
-        if dormant.may_run() && dormant.workload.has_containers() { Some(&dormant.workload) } else { None }
+        if dormant.may_run() && dormant.record.workload.has_containers() {
+            Some(&dormant.record.workload)
+        } else {
+            None
+        }
     }
 
     /// Returns all customers' instances on this node, each with its contract.
@@ -168,7 +172,7 @@ impl Provider {
         let survivors = survivors.map(|(instance, dormant)| HostedProgram {
             instance: instance.clone(),
             application: dormant.record.application,
-            workload: dormant.workload.clone(),
+            workload: dormant.record.workload.clone(),
             state: ProgramState::Unknown,
             since: dormant.record.since,
         });

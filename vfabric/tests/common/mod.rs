@@ -8,11 +8,14 @@ use kernel::{
 };
 use manager_messages::{FoundContract, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
-    Code, Extensions, Refusal, Row, Table, Trace,
+    Code, Epoch, Refusal, Row, Table, Trace,
     data::{DataReport, Deletion},
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
+    fabric::{
+        FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage, Report, ResourceOffer,
+        StatusUpdate, Undeploy, Undeployed,
+    },
     local::Placement,
-    workload::{Image, LogLine, Port, Restart, Status, Workload},
+    workload::{Deployment, LogLine, Port, Program, Restart, Status},
 };
 use vfabric::{
     Config, Effect, Input, Manager,
@@ -30,10 +33,10 @@ pub const HERE: Placement = Placement::Local(ALLOCATION);
 pub const THERE: Placement = Placement::Remote(CONTRACT);
 
 /// A web server that uses one core and 64 MiB.
-pub fn workload(name: &str) -> Workload {
-    Workload {
+pub fn workload(name: &str) -> Deployment {
+    Deployment {
         name: name.to_owned(),
-        image: Image::Wasm { digest: DIGEST, size: 1000 },
+        program: Program::Component { digest: DIGEST, size: 1000, mounts: Default::default() },
         resources: resources(1),
         ports: vec![Port { name: "http".to_owned(), port: 80 }],
         args: Vec::new(),
@@ -41,6 +44,7 @@ pub fn workload(name: &str) -> Workload {
         restart: Restart::Always,
         wall: None,
         reach: Vec::new(),
+        purpose: rear_proto::workload::Purpose::Other,
     }
 }
 
@@ -73,10 +77,29 @@ pub fn failed(reason: &str) -> Status {
     Status::Failed { reason: reason.into() }
 }
 
-pub fn version(starts: u32, changes: u64) -> Extensions {
-    let mut bytes = starts.to_le_bytes().to_vec();
-    bytes.extend(changes.to_le_bytes());
-    Extensions::from([(1, bytes)])
+pub fn version(starts: u32, changes: u64) -> Option<Epoch> {
+    Some(Epoch { starts, changes })
+}
+
+pub fn deploy_request(workload: Deployment) -> FabricRequest {
+    FabricRequest::deploy(workload, Default::default())
+}
+
+pub fn undeploy_request(name: &str) -> FabricRequest {
+    undeploy_keeping(name, DELETE)
+}
+
+pub fn undeploy_keeping(name: &str, keep: Keep) -> FabricRequest {
+    FabricRequest::Undeploy(Undeploy { workload: name.to_owned(), keep, wants_log: false })
+}
+
+pub fn status_request(name: &str, status: Status) -> FabricRequest {
+    let report = Report { status, data: Default::default() };
+    FabricRequest::Status(Box::new(StatusUpdate { workload: name.to_owned(), report, notice: None, eviction: None }))
+}
+
+pub fn deployed(status: Status) -> FabricResponse {
+    FabricResponse::Deployed(Report { status, data: Default::default() })
 }
 
 /// A manager with its clock and its stored rows.
@@ -172,23 +195,23 @@ impl ManagerTest {
 
     /// Delivers a request of the remote party, and checks the effects. Tickets count from 1.
     pub fn receives(&mut self, request: FabricRequest, expected: &[&str]) -> &mut Self {
-        self.receives_with(request, Extensions::new(), expected)
+        self.receives_with(request, None, expected)
     }
 
-    pub fn receives_with(&mut self, request: FabricRequest, extensions: Extensions, expected: &[&str]) -> &mut Self {
-        let input = self.request_input(request, extensions);
+    pub fn receives_with(&mut self, request: FabricRequest, version: Option<Epoch>, expected: &[&str]) -> &mut Self {
+        let input = self.request_input(request, version);
         self.on(input, expected)
     }
 
     /// Delivers a request of the remote party; returns the descriptions of the effects.
     pub fn effects_of_request(&mut self, request: FabricRequest) -> Vec<String> {
-        let input = self.request_input(request, Extensions::new());
+        let input = self.request_input(request, None);
         self.effects_of(input)
     }
 
-    pub fn request_input(&mut self, request: FabricRequest, extensions: Extensions) -> Input {
+    pub fn request_input(&mut self, request: FabricRequest, version: Option<Epoch>) -> Input {
         self.ticket += 1;
-        let message = Box::new(FabricRequestMessage { request, tell: true, extensions });
+        let message = Box::new(FabricRequestMessage { request, tell: true, version });
         let trace = Trace::Served(self.ticket);
         Input::Manager(ToVfabric::Received {
             ticket: Ticket(self.ticket),
@@ -201,21 +224,21 @@ impl ManagerTest {
 
     /// Delivers the remote party's response to the latest request of a kind.
     pub fn responds(&mut self, kind: &'static str, answer: FabricResponse, expected: &[&str]) -> &mut Self {
-        self.responds_with(kind, answer, Extensions::new(), expected)
+        self.responds_with(kind, answer, None, expected)
     }
 
     pub fn responds_with(
         &mut self,
         kind: &'static str,
         answer: FabricResponse,
-        extensions: Extensions,
+        version: Option<Epoch>,
         expected: &[&str],
     ) -> &mut Self {
         let id = self.number(kind);
         self.on(
             Input::Manager(ToVfabric::Response {
                 id,
-                response: Ok(FabricResponseMessage { answer, steps: Vec::new(), extensions }),
+                response: Ok(FabricResponseMessage { answer, steps: Vec::new(), version }),
             }),
             expected,
         )
@@ -259,7 +282,7 @@ impl ManagerTest {
 
     pub fn provider_of(config: Config, contract: FoundContract) -> Self {
         let mut test = Self::with(config);
-        test.receives(FabricRequest::ResourceRequest { contract: CONTRACT }, &["look up in Served(1)"]);
+        test.receives(FabricRequest::open(CONTRACT), &["look up in Served(1)"]);
         let found = test.looked_up(Some(contract));
         test.on(found, &["did ProviderTold in Served(1)", "peered in Served(1)"]).on(
             Input::Manager(ToVfabric::Activated {
@@ -276,7 +299,7 @@ impl ManagerTest {
     /// A provider with a running web server.
     pub fn hosting() -> Self {
         let mut test = Self::provider();
-        test.receives(FabricRequest::Deploy(workload("web")), &["start web within cpu 2, memory 128Mi"])
+        test.receives(deploy_request(workload("web")), &["start web within cpu 2, memory 128Mi"])
             .on(status("web", Status::Running), &["reply 2 deployed Running"]);
         test
     }
@@ -296,11 +319,11 @@ impl ManagerTest {
         match effect {
             Effect::Send { id, message, trace, .. } => {
                 let (kind, more) = match &message.request {
-                    FabricRequest::ResourceRequest { .. } => ("ResourceRequest", String::new()),
-                    FabricRequest::Deploy(workload) => ("Deploy", format!(" {}", workload.name)),
-                    FabricRequest::Undeploy { workload } => ("Undeploy", format!(" {workload}")),
-                    FabricRequest::Status { workload, status } => {
-                        ("Status", format!(" {workload} {}", status_text(status)))
+                    FabricRequest::ResourceRequest(_) => ("ResourceRequest", String::new()),
+                    FabricRequest::Deploy(deploy) => ("Deploy", format!(" {}", deploy.workload.name)),
+                    FabricRequest::Undeploy(undeploy) => ("Undeploy", format!(" {}", undeploy.workload)),
+                    FabricRequest::Status(update) => {
+                        ("Status", format!(" {} {}", update.workload, status_text(&update.report.status)))
                     }
                     FabricRequest::Logs { workload, from: u64::MAX, .. } => {
                         ("Logs", format!(" {workload} from its end"))
@@ -319,10 +342,14 @@ impl ManagerTest {
             }
             Effect::Reply { ticket, response } => {
                 let answer = match &response.answer {
-                    FabricResponse::ResourceOffer { resources, .. } => format!("offer of {resources}"),
-                    FabricResponse::Deployed(status) => format!("deployed {}", status_text(status)),
+                    FabricResponse::ResourceOffer(offer) => format!("offer of {}", offer.resources),
+                    FabricResponse::Deployed(report) => format!("deployed {}", status_text(&report.status)),
                     FabricResponse::Missing(_) => "missing".to_owned(),
                     FabricResponse::Logs { lines, next } => format!("{} lines, next {next}", lines.len()),
+                    FabricResponse::Undeployed(Undeployed { lines, .. }) => match lines.last() {
+                        Some(last) => format!("{} lines, next {}", lines.len(), last.seq + 1),
+                        None => "done".to_owned(),
+                    },
                     FabricResponse::Done => "done".to_owned(),
                     FabricResponse::Refused(refusal) => refusal.to_string(),
                 };
@@ -420,7 +447,7 @@ pub fn peer() -> Input {
 }
 
 pub fn offer() -> FabricResponse {
-    FabricResponse::ResourceOffer { resources: resources(2), runtimes: vec!["wasm".to_owned()] }
+    FabricResponse::ResourceOffer(Box::new(ResourceOffer { resources: resources(2), ..ResourceOffer::default() }))
 }
 
 pub fn deploy(on: Placement) -> Input {
@@ -428,7 +455,7 @@ pub fn deploy(on: Placement) -> Input {
         options: Default::default(),
         request: WEB,
         on,
-        workload: Box::new(workload("web").into()),
+        workload: Box::new(workload("web")),
     })
 }
 

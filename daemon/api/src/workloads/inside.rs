@@ -124,12 +124,11 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
             let which = wanted.map(|name| format!(" '{name}'")).unwrap_or_default();
             missing(format!("workload '{intent}' has no running replica{which}"))
         })?;
-    let names = match deployment.program() {
+    let names = match &deployment.program {
         Program::Container(_) => vec!["main".to_owned()],
         Program::Pod(pod) => {
             pod.containers.iter().chain(&pod.init_containers).map(|container| container.name.clone()).collect()
         }
-        Program::InvalidPod(refusal) => return Err(refusal.clone()),
         Program::Component { .. } | Program::Account { .. } => {
             let text = format!(
                 "workload '{workload}' is not a container: WebAssembly components and purchased services have \

@@ -107,7 +107,6 @@ mod tests {
             service: "postgres".to_owned(),
             ports: vec![("sql".to_owned(), 5432)],
             values: [("TOKEN".to_owned(), "s3cret".to_owned())].into(),
-            extensions: Default::default(),
         };
         NamedAccount { name: "db".to_owned(), account }
     }

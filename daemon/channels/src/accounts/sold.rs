@@ -166,7 +166,7 @@ impl SoldServices {
         }?;
         let ports = stored.access.endpoints.iter().map(|endpoint| (endpoint.name.clone(), endpoint.port)).collect();
         let id = Key(rand::random());
-        let account = Account { id, service: offered.name, ports, values, extensions: Default::default() };
+        let account = Account { id, service: offered.name, ports, values };
         account.validate().map_err(|refusal| refusal.text())?;
         stored.account = Some(account);
         self.store(instance.allocation, stored.clone()).await?;

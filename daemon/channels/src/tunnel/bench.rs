@@ -3,7 +3,6 @@
 #![allow(clippy::missing_panics_doc, clippy::expect_used, reason = "a failure here must end the benchmark")]
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -180,7 +179,7 @@ impl Environment for BenchEnvironment {
     }
 
     async fn handle_request(&self, _: ContractId, _: FabricRequestMessage) -> Result<FabricResponseMessage, Refusal> {
-        Ok(FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), extensions: BTreeMap::new() })
+        Ok(FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), version: None })
     }
 
     async fn instance(&self, _: ContractId, workload: String) -> Result<String, Refusal> {

@@ -9,7 +9,7 @@ use kernel::{ContractId, Digest, NodeId};
 use orchestrator::intent::Protocol;
 use rear_proto::{
     Code, Refusal,
-    account::{self, NamedAccount},
+    account::NamedAccount,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponseMessage},
     flavour::Party,
     local::Placement,
@@ -178,9 +178,9 @@ impl Environment for Daemon {
         contract: ContractId,
         mut message: FabricRequestMessage,
     ) -> Result<FabricResponseMessage, Refusal> {
-        if let FabricRequest::Deploy(workload) = &message.request {
+        if let FabricRequest::Deploy(deploy) = &mut message.request {
             // The agent stores workloads, but must not store these.
-            self.accounts.receive(contract, &workload.name, account::detach(&mut message.extensions)?)?;
+            self.accounts.receive(contract, &deploy.workload.name, std::mem::take(&mut deploy.accounts))?;
         }
         self.agent.fabric_request(contract, message).await
     }

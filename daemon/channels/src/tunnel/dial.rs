@@ -88,7 +88,7 @@ async fn request_in_handshake(
 /// Returns whether a message belongs to the regular check of a contract. Only the first check takes or causes a spare
 /// stream: there may be thousands of idle contracts.
 pub(super) const fn is_regular(message: &FabricRequestMessage) -> bool {
-    matches!(message.request, FabricRequest::ResourceRequest { .. })
+    matches!(message.request, FabricRequest::ResourceRequest(_))
 }
 
 /// Sends a component; returns when the remote end has stored it, or had it already.

@@ -1,4 +1,4 @@
-//! The agreement to use Liqo for a contract: the ids of the two clusters, in extensions that only the two daemons see.
+//! The agreement to use Liqo for a contract: the ids of the two clusters, in fields that only the two daemons see.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,7 +6,7 @@ use kernel::ContractId;
 use kubernetes::liqo::{Answer, ClusterId, Obstacle, Provider};
 use rear_proto::{
     Refusal,
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
+    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage, ResourceRequest},
 };
 use tokio::time::timeout;
 
@@ -27,11 +27,13 @@ impl Tunnels {
     /// If the provider doesn't respond, or doesn't know the contract.
     pub async fn ask_for_liqo(&self, contract: ContractId, cluster: &ClusterId) -> Result<Answer, Refusal> {
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
-        let request = FabricRequest::ResourceRequest { contract };
-        let message = FabricRequestMessage { request, tell: false, extensions: cluster.ask() };
+        let message = FabricRequest::ResourceRequest(ResourceRequest { contract, liqo: Some(cluster.clone()) }).into();
         let response = timeout(ANSWER_TIMEOUT, dial::request(&self.0, &router, &message)).await;
-        let FabricResponseMessage { answer, extensions, .. } = response.unwrap_or(Err(Failure::Timeout))?;
-        if let FabricResponse::Refused(refusal) = answer { Err(refusal) } else { Ok(ClusterId::answered(&extensions)) }
+        match response.unwrap_or(Err(Failure::Timeout))?.answer {
+            FabricResponse::ResourceOffer(offer) => Ok(offer.liqo.unwrap_or(Err(Obstacle::Off))),
+            FabricResponse::Refused(refusal) => Err(refusal),
+            _ => Err(Failure::Unexpected.into()),
+        }
     }
 }
 
@@ -42,12 +44,12 @@ pub(super) async fn handle_request(
     message: FabricRequestMessage,
 ) -> Result<FabricResponseMessage, Refusal> {
     let asking = match &message.request {
-        FabricRequest::ResourceRequest { contract } => ClusterId::asking(&message.extensions).zip(Some(*contract)),
+        FabricRequest::ResourceRequest(request) => request.liqo.clone().zip(Some(request.contract)),
         _ => None,
     };
     let mut response = state.environment.handle_request(router.contract, message).await?;
-    if let (Some((cluster, contract)), FabricResponse::ResourceOffer { resources, .. }) = (asking, &response.answer)
-        && !resources.is_zero()
+    if let (Some((cluster, contract)), FabricResponse::ResourceOffer(offer)) = (asking, &mut response.answer)
+        && !offer.resources.is_zero()
     {
         let answer = match state.liqo.get() {
             // Each relay has another contract with the next node, so the two ends would give the slice different names.
@@ -55,7 +57,7 @@ pub(super) async fn handle_request(
             Some(provider) => provider.agree(contract, &cluster).await,
             None => Err(Obstacle::Off),
         };
-        ClusterId::answer(&answer, &mut response.extensions);
+        offer.liqo = Some(answer);
     }
     Ok(response)
 }

@@ -216,9 +216,16 @@ async fn fabric(
     router: &Arc<Router>,
     mut stream: Secure<MeteredStream>,
 ) -> Result<(), Failure> {
-    let message: FabricRequestMessage = timeout(TRANSFER_TIMEOUT, messages::read(&mut stream, MAX_REQUEST)).await??;
-    let is_regular = dial::is_regular(&message);
-    let response = respond(state, router, message, &mut stream).await?;
+    let (is_regular, response) = match timeout(TRANSFER_TIMEOUT, messages::read(&mut stream, MAX_REQUEST)).await? {
+        Ok(message) => (dial::is_regular(&message), respond(state, router, message, &mut stream).await?),
+        // Without a response, the sender would repeat the request forever.
+        Err(Failure::Malformed(_)) => {
+            let text = "the remote node cannot read the request, which may use a feature of a later Tombolo version: \
+                        run the same version on both nodes";
+            (false, refused(Refusal::new(Code::UnsupportedVersion, text)))
+        }
+        Err(failure) => return Err(failure),
+    };
     let sending = async {
         match messages::write(&mut stream, &response, MAX_ANSWER).await {
             Err(failure @ Failure::TooLarge { .. }) => {
@@ -236,11 +243,7 @@ async fn fabric(
 }
 
 fn refused(refusal: Refusal) -> FabricResponseMessage {
-    FabricResponseMessage {
-        answer: FabricResponse::Refused(refusal),
-        steps: Vec::new(),
-        extensions: Default::default(),
-    }
+    FabricResponse::Refused(refusal).into()
 }
 
 /// Receives a component when a slot is free, unless it is stored already.

@@ -33,11 +33,16 @@ use network::messages::{RelayRoute, Route};
 use orchestrator::intent::Protocol;
 use rear_proto::{
     Code, Refusal,
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
+    data::Keep,
+    fabric::{
+        FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage, Report, ResourceOffer,
+        ResourceRequest, StatusUpdate, Undeploy,
+    },
     flavour::Party,
     local::Side,
     pod::{PodAnswer, PodReport, PodRequest},
     tunnel::public,
+    workload::Status,
 };
 use tokio::{
     io::{DuplexStream, duplex},
@@ -160,10 +165,10 @@ impl Environment for TestEnvironment {
             return std::future::pending().await;
         }
         match message.request {
-            FabricRequest::Undeploy { workload } => Err(Refusal::new(Code::NotFound, workload)),
-            FabricRequest::ResourceRequest { .. } if !message.extensions.is_empty() => {
+            FabricRequest::Undeploy(undeploy) => Err(Refusal::new(Code::NotFound, undeploy.workload)),
+            FabricRequest::ResourceRequest(request) if request.liqo.is_some() => {
                 let resources = kernel::Resources { pods: kernel::Quantity::units(1), ..Default::default() };
-                let answer = FabricResponse::ResourceOffer { resources, runtimes: Vec::new() };
+                let answer = FabricResponse::ResourceOffer(Box::new(ResourceOffer { resources, ..Default::default() }));
                 Ok(FabricResponseMessage { answer, ..done() })
             }
             _ => Ok(done()),
@@ -230,11 +235,20 @@ fn digest_of(bytes: &[u8]) -> Digest {
 }
 
 fn done() -> FabricResponseMessage {
-    FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), extensions: BTreeMap::new() }
+    FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), version: None }
+}
+
+fn undeploy(workload: String) -> FabricRequest {
+    FabricRequest::Undeploy(Undeploy { workload, keep: Keep::Data, wants_log: false })
+}
+
+fn status(status: Status) -> FabricRequest {
+    let report = Report { status, data: Default::default() };
+    FabricRequest::Status(Box::new(StatusUpdate { workload: "web".into(), report, notice: None, eviction: None }))
 }
 
 fn message(request: FabricRequest) -> FabricRequestMessage {
-    FabricRequestMessage { request, tell: false, extensions: BTreeMap::new() }
+    FabricRequestMessage { request, tell: false, version: None }
 }
 
 /// One node of the test.

@@ -54,11 +54,11 @@ impl ZeroRtt {
     pub(super) fn may_carry(&self, message: &FabricRequestMessage) -> bool {
         let is_peered = self.peering.get().is_some();
         match &message.request {
-            // Extensions ask for more than the peering.
-            FabricRequest::ResourceRequest { .. } => !is_peered && message.extensions.is_empty(),
-            FabricRequest::Status { status, .. } => is_peered && *status == Status::Running,
+            // A request for Liqo asks for more than the peering.
+            FabricRequest::ResourceRequest(request) => !is_peered && request.liqo.is_none(),
+            FabricRequest::Status(update) => is_peered && update.report.status == Status::Running,
             FabricRequest::Deploy(_)
-            | FabricRequest::Undeploy { .. }
+            | FabricRequest::Undeploy(_)
             | FabricRequest::Logs { .. }
             | FabricRequest::Close
             | FabricRequest::Returned => false,

@@ -91,7 +91,8 @@ impl Recognition {
         let turn = if expected.is_none() { self.turn.acquire().await.ok() } else { None };
         let chosen = tokio::task::spawn_blocking(deciding).await.unwrap_or(Err(NoRenewal::Unreadable));
         drop(turn);
-        let (Namesake { partner, fingerprint: replaces, .. }, proof) = chosen.map_err(refused)?;
+        let (Namesake { partner, web }, proof) = chosen.map_err(refused)?;
+        let replaces = web.fingerprint;
         let fingerprint = hex::encode(next.fingerprint);
         if !self.report(partner, GatewayReport::Renewed { replaces, next: Box::new(next), proof }).await {
             return Err(refused(NoRenewal::Superseded));

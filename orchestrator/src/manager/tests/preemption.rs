@@ -1,7 +1,7 @@
 //! Replicas that wait for guests to leave, and replicas that get notice themselves.
 
 use manager_messages::{Keep, Outlook, Reservation, Site};
-use rear_proto::{lending::NoticeCause, workload::Restart};
+use rear_proto::{Code, lending::NoticeCause, workload::Restart};
 
 use super::{data::*, *};
 
@@ -242,7 +242,10 @@ fn an_evicted_database_takes_no_slot_of_a_job() {
     place(&mut harness, 2, 5);
     status(&mut harness, 2, Status::Running);
     harness.handle(ended(RequestId(1)));
-    send(&mut harness, ToOrchestrator::Failed { request: RequestId(3), refusal: Refusal::eviction("too loud") });
+    send(
+        &mut harness,
+        ToOrchestrator::Failed { request: RequestId(3), refusal: Refusal::new(Code::Evicted, "too loud") },
+    );
     assert!(harness.manager.line.turn.is_none());
     assert!(harness.view().standing.problem.unwrap().contains("too loud"));
 }
@@ -251,7 +254,10 @@ fn an_evicted_database_takes_no_slot_of_a_job() {
 fn an_eviction_explains_the_wait_while_the_known_offer_still_looks_full() {
     for intent in [database(), server(1)] {
         let mut harness = running(intent);
-        send(&mut harness, ToOrchestrator::Evicted { request: RequestId(1), refusal: Refusal::eviction("too loud") });
+        send(
+            &mut harness,
+            ToOrchestrator::Evicted { request: RequestId(1), refusal: Refusal::new(Code::Evicted, "too loud") },
+        );
         let request = RequestId(1);
         let reason = EndReason::Released;
         send(&mut harness, ToOrchestrator::Ended { request, reason, text: "released".to_owned() });
@@ -270,7 +276,7 @@ fn an_eviction_explains_the_wait_while_the_lender_is_closed() {
     for intent in [database(), server(1)] {
         let mut harness = running(intent);
         let request = RequestId(1);
-        send(&mut harness, ToOrchestrator::Evicted { request, refusal: Refusal::eviction("too loud") });
+        send(&mut harness, ToOrchestrator::Evicted { request, refusal: Refusal::new(Code::Evicted, "too loud") });
         send(&mut harness, ToOrchestrator::Ended { request, reason: EndReason::Released, text: "released".to_owned() });
         harness.now = harness.now + Span::secs(40);
         refuse(&mut harness, 2, Some(Outlook::Closed { left: Some(LONG) }));

@@ -1,10 +1,7 @@
 //! Stopping and starting services.
 
 use manager_messages::Keep;
-use rear_proto::{
-    pod::Pod,
-    workload::{Image, LogLine, Restart},
-};
+use rear_proto::workload::{LogLine, Program, Restart};
 
 use super::{data::*, volume_changes::*, *};
 use crate::view::{Condition, LaterLines};
@@ -41,13 +38,13 @@ fn one_service_of_a_shared_pod_stops_alone() {
     control(&mut harness, UserCommand::Stop(vec!["db".into()]));
     let deployed = confirm(&mut harness, 1).into_iter().find_map(|effect| {
         if let Effect::Vfabric(ToVfabric::Deploy { workload, .. }) = effect {
-            Some(workload.original().clone())
+            Some(workload.program.clone())
         } else {
             None
         }
     });
-    let Some(Image::Pod(text)) = deployed else { panic!("expected a pod") };
-    assert!(Pod::from_json(&text).unwrap().all_containers().map(|container| &container.name).eq(["backup"]));
+    let Some(Program::Pod(pod)) = deployed else { panic!("expected a pod") };
+    assert!(pod.all_containers().map(|container| &container.name).eq(["backup"]));
 }
 
 #[test]

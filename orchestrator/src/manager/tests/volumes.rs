@@ -35,8 +35,7 @@ fn pod_of(intent: &mut Intent) -> &mut Pod {
 fn orders(out: &[Effect]) -> Vec<String> {
     let describe = |effect: &Effect| match effect {
         Effect::Vfabric(ToVfabric::Deploy { request, workload, .. }) => {
-            let rear_proto::workload::Image::Pod(text) = workload.original() else { panic!("expected a pod") };
-            Some(format!("start {} as {}", request.0, Pod::from_json(text).unwrap().hostname.unwrap()))
+            Some(format!("start {} as {}", request.0, workload.pod().unwrap().hostname.as_ref().unwrap()))
         }
         Effect::Vfabric(ToVfabric::Undeploy { request, keep, .. }) => {
             assert_eq!(*keep, Keep::Wanted);

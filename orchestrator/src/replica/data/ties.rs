@@ -548,7 +548,7 @@ impl DataWait {
 
         // The refusal's own text says what the replica is waiting for, if there is an outlook or an eviction.
         let text = refusal.text();
-        let is_explained = replica.course.outlook.is_some() || refusal.is_eviction();
+        let is_explained = replica.course.outlook.is_some() || refusal.code() == Code::Evicted;
         let (cause, obstacle) = match refusal.code() {
             _ if is_explained => (&*text, text.clone()),
             Code::Timeout => (Code::Timeout.sentence(), "the node is not responding".to_owned()),

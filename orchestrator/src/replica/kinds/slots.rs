@@ -134,7 +134,8 @@ impl ReplicaSet {
         if self.has_unique_work(index) {
             return self.replicas[index].data.is_some_and(|data| data.is_promised(now));
         }
-        refusal.code() == Code::Unavailable && self.slot(index).is_some_and(|slot| slot.awaits_checkpoint(now))
+        matches!(refusal.code(), Code::Unavailable | Code::Evicted)
+            && self.slot(index).is_some_and(|slot| slot.awaits_checkpoint(now))
     }
 
     /// Has providers delete the results that slots have left behind, once the job has no use for them.

@@ -52,7 +52,7 @@ impl ReplicaSet {
         }
 
         let replica = &mut self.replicas[index];
-        let is_component = matches!(replica.workload.program(), Program::Component { .. });
+        let is_component = matches!(replica.workload.program, Program::Component { .. });
         let usual_checks = if is_component { COMPONENT_CHECKS } else { CHECKS };
         let allowed_checks = usual_checks << replica.unprepared.min(MAX_DOUBLINGS);
 

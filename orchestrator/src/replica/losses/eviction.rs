@@ -30,12 +30,12 @@ impl Replica {
     /// capacity. Returns `None` unless the replica has just been evicted.
     pub(in crate::replica) fn eviction_behind(&self, refusal: &Refusal, now: Time) -> Option<Refusal> {
         let is_recent = self.course.evicted_at.is_some_and(|at| now.since(at) < OUTDATED_OFFER);
-        let is_full = refusal.code() == Code::Unavailable && refusal.retry_after.is_none() && !refusal.is_eviction();
+        let is_full = refusal.code() == Code::Unavailable && refusal.retry_after.is_none();
         if !is_recent || !is_full {
             return None;
         }
 
         let (_, explanation) = self.course.eviction.as_ref()?;
-        Some(Refusal::eviction(explanation))
+        Some(Refusal::new(Code::Evicted, explanation))
     }
 }

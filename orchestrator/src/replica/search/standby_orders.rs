@@ -111,7 +111,7 @@ impl Placer {
     ) {
         let eviction = set[index].eviction_behind(refusal, cx.now);
         let refusal = eviction.as_ref().unwrap_or(refusal);
-        set[index].course.is_barred = refusal.is_eviction();
+        set[index].course.is_barred = refusal.code() == Code::Evicted;
 
         // The outlook of an earlier search no longer applies.
         let request = set[index].request();
@@ -135,10 +135,7 @@ impl Placer {
 
         // If the search had to leave a machine to an intent ahead in the line, that says more than a plain lack
         // of room.
-        let is_unexplained = refusal.code() == Code::Unavailable
-            && !refusal.is_eviction()
-            && !is_temporary
-            && set[index].outlook().is_none();
+        let is_unexplained = refusal.code() == Code::Unavailable && !is_temporary && set[index].outlook().is_none();
         if is_unexplained && self.queue.reservation(cx, set, index).is_some() {
             self.refused(cx, set, index, &behind_earlier_intent());
         } else {

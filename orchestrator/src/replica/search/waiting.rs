@@ -25,7 +25,7 @@ impl Replica {
     /// Returns whether the latest search failed for lack of free capacity, rather than for a price or a permission.
     pub(crate) fn has_found_no_room(&self) -> bool {
         let Some(Trouble::Refused(refusal)) = &self.course.trouble else { return false };
-        matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded)
+        matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded | Code::Evicted)
     }
 }
 

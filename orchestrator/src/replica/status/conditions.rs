@@ -184,7 +184,7 @@ impl Placer {
         if let Some(limit) = &replica.course.exceeded_limit {
             return format!("{name} would exceed {limit}");
         }
-        if refusal.is_eviction() {
+        if refusal.code() == Code::Evicted {
             return format!("{name} was {}; it is waiting for another machine", refusal.text());
         }
 

@@ -7,7 +7,7 @@ use durable::SmallFile;
 use kernel::ContractId;
 use parking_lot::Mutex;
 
-use super::agreement::ClusterId;
+use super::ClusterId;
 
 /// The consumer of each contract.
 pub(super) type Consumers = BTreeMap<ContractId, ClusterId>;

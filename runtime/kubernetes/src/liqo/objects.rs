@@ -13,7 +13,7 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use super::agreement::ClusterId;
+use super::ClusterId;
 use crate::cluster::watched::Watched;
 
 /// Key of the taint of Liqo's nodes. Liqo adds the toleration to the pods of offloaded namespaces.

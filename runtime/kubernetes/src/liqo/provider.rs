@@ -16,11 +16,11 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
-use super::agreement::{Answer, ClusterId, Obstacle};
 use super::bindings::{Bindings, BindingsFile, Consumers};
 use super::objects::{Kind, ORIGIN, own_cluster};
 use super::usage::measure;
 use super::verdict::{Bound, Change, Objects, Sale, decide, is_active};
+use super::{Answer, ClusterId, Obstacle};
 use crate::capacity::UNFINISHED;
 use crate::capacity::machine::ARCHITECTURE;
 use crate::cluster::Cluster;

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use kube::{ResourceExt as _, api::ListParams};
 
-use super::agreement::ClusterId;
+use super::ClusterId;
 use super::objects::{CLASS, Kind, Slice, own_cluster, slice_of_user};
 use super::provider::REPLICATED;
 use crate::cluster::access::ClusterAccess;

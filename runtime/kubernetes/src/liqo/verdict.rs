@@ -7,7 +7,7 @@ use kernel::{ContractId, Resources};
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::{Value, json};
 
-use super::agreement::ClusterId;
+use super::ClusterId;
 use super::bindings::Consumers;
 use super::objects::{CLASS, Condition, Slice, amounts, are_same, slice_name, slice_of_pod, slice_of_user};
 

@@ -10,7 +10,7 @@ use orchestrator::{
 };
 use rear_proto::{
     Response,
-    workload::{Image, LogLine, Restart, Status},
+    workload::{LogLine, Program, Restart, Status},
 };
 use simulations::{
     plan::NodeNo,
@@ -88,7 +88,7 @@ impl OutputState {
         if workload.keeps_data() || workload.has_worker() || !workload.args.is_empty() {
             return;
         }
-        let Image::Wasm { digest, .. } = *workload.original() else {
+        let Program::Component { digest, .. } = workload.program else {
             self.error = Some(format!("{} starts an image that no intent has", world.name(node)));
             return;
         };

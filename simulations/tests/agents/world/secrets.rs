@@ -176,6 +176,6 @@ impl World {
 /// the consumer names its own contract.
 fn names_what_backs_it(bytes: &[u8]) -> bool {
     let contract = |response: ResponseMessage| matches!(response.answer, Response::Contract(_));
-    let opening = |message: FabricRequestMessage| matches!(message.request, FabricRequest::ResourceRequest { .. });
+    let opening = |message: FabricRequestMessage| matches!(message.request, FabricRequest::ResourceRequest(_));
     codec::decode(bytes).is_ok_and(contract) || codec::decode(bytes).is_ok_and(opening)
 }

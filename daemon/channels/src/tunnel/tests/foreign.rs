@@ -22,7 +22,7 @@ async fn a_relay_can_not_read_relayed_data() {
     let secret = b"nobody but the two ends reads this";
     let text = String::from_utf8(secret.to_vec()).unwrap();
 
-    let request = FabricRequest::Undeploy { workload: "told-to-the-provider".into() };
+    let request = undeploy("told-to-the-provider".into());
     chain.consumer.tunnels.request(1, CONTRACT, message(request.clone()), Span::secs(600));
     assert!(matches!(chain.provider.next_event().await, TestEvent::Request(received) if received == message(request)));
     let FabricResponse::Refused(refusal) = chain.consumer.answer(1).await.unwrap().answer else { panic!() };

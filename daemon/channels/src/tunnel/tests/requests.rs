@@ -1,11 +1,17 @@
 //! Requests between the two ends, and access to them.
 
+use tokio::io::AsyncWriteExt as _;
+
 use super::*;
+use crate::tunnel::{
+    messages::{self, MAX_MESSAGE, Opening, Purpose},
+    secure::{self, Keys},
+};
 
 #[tokio::test]
 async fn requests_are_answered_in_both_directions() {
     let (mut consumer, mut provider) = pair();
-    let request = FabricRequest::ResourceRequest { contract: CONTRACT };
+    let request = FabricRequest::open(CONTRACT);
     consumer.tunnels.request(1, CONTRACT, message(request.clone()), Span::secs(30));
     assert!(matches!(provider.next_event().await, TestEvent::Request(received) if received == message(request)));
     assert_eq!(consumer.answer(1).await, Ok(done()));
@@ -34,7 +40,7 @@ async fn many_concurrent_requests_are_all_answered() {
 #[tokio::test]
 async fn the_agents_refusal_is_returned() {
     let (mut consumer, _provider) = pair();
-    let leave = message(FabricRequest::Undeploy { workload: "web".into() });
+    let leave = message(undeploy("web".into()));
     consumer.tunnels.request(1, CONTRACT, leave, Span::secs(30));
     let FabricResponse::Refused(refusal) = consumer.answer(1).await.unwrap().answer else {
         panic!("the request must be refused")
@@ -45,15 +51,33 @@ async fn the_agents_refusal_is_returned() {
 #[tokio::test]
 async fn a_request_over_its_limits_is_refused_before_the_agent() {
     let (mut consumer, mut provider) = pair();
-    let leave = message(FabricRequest::Undeploy { workload: "not a label".into() });
+    let leave = message(undeploy("not a label".into()));
     consumer.tunnels.request(1, CONTRACT, leave, Span::secs(30));
     let FabricResponse::Refused(refusal) = consumer.answer(1).await.unwrap().answer else {
         panic!("the request must be refused")
     };
     assert_eq!(refusal.code(), Code::Malformed);
-    let long = message(FabricRequest::Undeploy { workload: "x".repeat(300 << 10) });
+    let long = message(undeploy("x".repeat(300 << 10)));
     consumer.tunnels.request(2, CONTRACT, long, Span::secs(30));
     assert_eq!(consumer.refusal(2).await.code(), Code::TooLarge);
+    assert!(provider.has_heard_nothing());
+}
+
+#[tokio::test]
+async fn a_request_of_a_later_version_is_refused() {
+    let (_consumer, mut provider) = pair();
+    let (near, far) = duplex(PIPE);
+    provider.tunnels.accept(CONSUMER, Box::new(far));
+    let keys = Keys { secret: SECRETS[0].into(), remote: public(&SECRETS[1]) };
+    let mut stream = soon(secure::initiate(near, &keys, &CONTRACT)).await.unwrap();
+    messages::write(&mut stream, &Opening::new(Purpose::Fabric, RunNumber(1)), MAX_MESSAGE).await.unwrap();
+    let unknown_request = vec![99u8, 0, 0];
+    messages::write(&mut stream, &unknown_request, MAX_MESSAGE).await.unwrap();
+    stream.flush().await.unwrap();
+
+    let response: FabricResponseMessage = soon(messages::read(&mut stream, MAX_MESSAGE)).await.unwrap();
+    let FabricResponse::Refused(refusal) = response.answer else { panic!("the request must be refused") };
+    assert_eq!(refusal.code(), Code::UnsupportedVersion);
     assert!(provider.has_heard_nothing());
 }
 

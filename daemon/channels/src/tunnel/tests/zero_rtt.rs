@@ -13,11 +13,11 @@ use crate::tunnel::{
 };
 
 fn peering() -> FabricRequestMessage {
-    message(FabricRequest::ResourceRequest { contract: CONTRACT })
+    message(FabricRequest::open(CONTRACT))
 }
 
 fn running() -> FabricRequestMessage {
-    message(FabricRequest::Status { workload: "web".into(), status: Status::Running })
+    message(status(Status::Running))
 }
 
 /// Sends a request, and checks that it arrives once and gets its response.
@@ -93,8 +93,9 @@ async fn the_agent_hears_of_no_replayed_handshake_and_of_no_other_request_in_one
         let sealed = seal(&mut keys.handshake(Kind::ZeroRtt, &[], true).unwrap(), request).unwrap();
         [&Kind::ZeroRtt.header(&CONTRACT)[..], &sealed].concat()
     };
-    let with_extension = FabricRequestMessage { extensions: [(1, vec![1])].into(), ..peering() };
-    for other in [message(FabricRequest::Close), with_extension, running()] {
+    let liqo = "alpha".to_owned().try_into().ok();
+    let for_liqo = message(FabricRequest::ResourceRequest(ResourceRequest { contract: CONTRACT, liqo }));
+    for other in [message(FabricRequest::Close), for_liqo, running()] {
         assert!(!is_answered(&provider, CONSUMER, &hello(SECRETS[0], &other)).await);
     }
     assert!(!is_answered(&provider, CONSUMER, &hello([13; 32], &peering())).await, "a stranger has no key");
@@ -123,7 +124,7 @@ async fn only_a_running_status_of_the_current_peering_is_served() {
     assert!(!is_answered(&pair().0, PROVIDER, &recorded).await, "the consumer has restarted");
     let (consumer, provider) = peered().await;
     assert!(!is_answered(&consumer, PROVIDER, &recorded).await, "both have restarted");
-    let ended = message(FabricRequest::Status { workload: "web".into(), status: Status::Stopped });
+    let ended = message(status(Status::Stopped));
     assert!(!is_answered(&consumer, PROVIDER, &hello(&provider, &ended)).await);
     assert!(is_answered(&consumer, PROVIDER, &hello(&provider, &running())).await);
 }

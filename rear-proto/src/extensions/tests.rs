@@ -1,4 +1,0 @@
-//! Tests of the list as a whole.
-
-mod bytes;
-mod reference;
