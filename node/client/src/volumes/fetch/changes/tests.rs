@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use kernel::{IntentId, Time};
 use pod_files::{
     Owner,
-    merge::{FETCHED, Seed},
+    merge::{FETCHED, InlineFile, Seed},
 };
 use tempfile::TempDir;
 
@@ -53,8 +53,9 @@ impl Mount {
     fn submit(&self) -> Vec<String> {
         let all = self.files("home");
         let visible = all.iter().filter(|file| !file.starts_with('.')).map(|file| file.split_once('=').unwrap());
-        let mut files: Vec<_> = visible.map(|(name, text)| (name.to_owned(), text.into(), 0o644)).collect();
-        files.push((FETCHED.to_owned(), serde_json::to_vec(&self.known.fetched).unwrap(), 0o644));
+        let file = |path: &str, bytes| InlineFile { path: path.to_owned(), bytes, mode: 0o644, modified: None };
+        let mut files: Vec<_> = visible.map(|(name, text)| file(name, text.into())).collect();
+        files.push(file(FETCHED, serde_json::to_vec(&self.known.fetched).unwrap()));
         let own = self.root.path().metadata().unwrap();
         let seed = Seed {
             volume: 0,
