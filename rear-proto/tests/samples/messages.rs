@@ -263,7 +263,6 @@ pub fn answers() -> Named<Response> {
             }),
         ),
         ("noted", Response::Noted),
-        ("deleted", Response::Deleted(vec![kernel::FlavourId([8; 16])])),
         ("taken", Response::Taken(FeedAck { next: 300 })),
         ("snapshot", Response::Snapshot(advertise())),
         (
@@ -274,6 +273,7 @@ pub fn answers() -> Named<Response> {
             }),
         ),
         ("minutes", Response::Minutes(federating::minutes())),
+        ("deleted", Response::Deleted(vec![kernel::FlavourId([8; 16])])),
     ]
 }
 
