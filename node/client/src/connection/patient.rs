@@ -1,0 +1,103 @@
+//! Reads from the API for commands that run for long: they go on when the daemon restarts, such as for an upgrade.
+
+use std::time::Duration;
+
+use kernel::Span;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::hanging::outage_limit;
+use crate::{
+    Client,
+    error::{NoDaemon, Unresponsive, is_restarting},
+    events::Event,
+    read,
+    routes::{ApiPath, Route},
+};
+
+/// Pause between two attempts to reach the daemon.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// A client that waits for a daemon which has answered before.
+pub struct PatientClient {
+    client: Client,
+    has_answered: bool,
+    /// The sum of the pauses and timeouts since the last response. Unlike a clock, it doesn't count the machine's sleep.
+    waited: Duration,
+    /// When to give up, and what the user can do once the daemon is back.
+    limit: Option<(Span, String)>,
+}
+
+impl PatientClient {
+    pub fn new(client: Client) -> Self {
+        Self { client, has_answered: false, waited: Duration::ZERO, limit: None }
+    }
+
+    /// Limits the wait for the daemon. The error ends with `next_step`.
+    pub fn limit_wait(&mut self, next_step: String) {
+        self.limit = Some((outage_limit(&*self.client.reporter), next_step));
+    }
+
+    /// Returns the client for single requests.
+    pub const fn now(&self) -> &Client {
+        &self.client
+    }
+
+    /// Does the same as [`Self::get`], and reads the response into its type.
+    pub async fn read<T: DeserializeOwned, B>(&mut self, route: Route<T, B>) -> anyhow::Result<T> {
+        read(&self.get(route).await?)
+    }
+
+    /// Sends a GET request, and repeats it while the daemon is away.
+    pub async fn get(&mut self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
+        let path = path.into();
+        let mut is_away = false;
+        loop {
+            match self.client.get(path.clone()).await {
+                Err(error) if self.has_answered && is_restarting(&error) => {
+                    if !std::mem::replace(&mut is_away, true) {
+                        let limit = self.limit.as_ref().map(|(limit, _)| *limit);
+                        self.client.reporter.report(Event::DaemonAway { limit });
+                    }
+                    let mut hung = error.downcast_ref();
+                    // Another program may take the port of a stopped daemon.
+                    while !self.pause(hung.take()).await? {}
+                }
+                answer => {
+                    if is_away && answer.is_ok() {
+                        self.client.reporter.report(Event::DaemonBack);
+                    }
+                    self.has_answered |= answer.is_ok();
+                    self.waited = Duration::ZERO;
+                    return answer;
+                }
+            }
+        }
+    }
+
+    /// Waits a moment if a single request has failed because the daemon is away; returns whether it has.
+    pub async fn waits_after(&mut self, error: &anyhow::Error) -> Result<bool, NoDaemon> {
+        let is_restarting = is_restarting(error);
+        if is_restarting {
+            self.pause(error.downcast_ref()).await?;
+        }
+        Ok(is_restarting)
+    }
+
+    /// Returns whether the daemon has an address afterwards.
+    async fn pause(&mut self, hung: Option<&Unresponsive>) -> Result<bool, NoDaemon> {
+        self.waited += hung.map_or(PAUSE, |hung| hung.0);
+        if let Some((limit, next_step)) = self.limit.as_ref().filter(|(limit, _)| self.waited > limit.to_std()) {
+            let locator = &self.client.locator;
+            let remedy = match hung {
+                Some(_) => locator.restart_command().map(|command| format!("restart it with `{command}`")),
+                None => locator.start_command().map(|command| format!("start it with `{command}`")),
+            };
+            let remedy = remedy.as_deref().unwrap_or("check that it is running");
+            return Err(NoDaemon(format!("the daemon hasn't responded for {limit}: {remedy}, and then {next_step}")));
+        }
+        tokio::time::sleep(PAUSE).await;
+        // It may have another port now.
+        Ok(self.client.relocate().map(|client| self.client = client).is_ok())
+    }
+}

@@ -1,0 +1,203 @@
+//! Uploads the input of a job: its working folder as archives, the values of its tasks and their standard input.
+
+use std::{
+    io::{self, Read as _, Seek as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, ensure};
+use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
+use kernel::Quantity;
+use orchestrator::{
+    intent::{Intent, Worker},
+    parse::JobFiles,
+};
+use tokio::task::spawn_blocking;
+use worker::values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values};
+
+use super::{input::Sources, placeholders, scattering, values};
+use crate::{
+    Client,
+    events::Event,
+    packing::{
+        listing::{File, Listing, stamps_of},
+        parts::{self, Part},
+        upload::{upload, upload_written},
+    },
+    read, routes,
+    text::{listed_paths, size},
+};
+
+/// The steps in which a job's storage grows with its input.
+const STORAGE_STEP: u64 = 16 << 20;
+/// The most archives: a manifest has 256 files.
+const MAX_ARCHIVES: usize = 250;
+
+/// The input of a job, before its upload.
+#[derive(Default)]
+pub struct Input {
+    pub listing: Option<Listing>,
+    /// The files that only single tasks get, which the listing lacks.
+    pub scattered: Vec<File>,
+    pub values: Values,
+    pub has_stdin: bool,
+    /// What the user may not expect.
+    pub notes: Vec<String>,
+}
+
+/// Uploads the files that a document names, relative to `base`, and completes its intent.
+pub async fn upload_for_document(
+    client: &Client,
+    intent: &mut Intent,
+    base: &Path,
+    files: &JobFiles,
+) -> anyhow::Result<()> {
+    let paths = files.sources.iter().map(|source| daemon::data_dir::home::expand(Path::new(source))).collect();
+    let sources = Sources { paths, follow_links: files.follows_links };
+    let sweep = intent.job().map(|(_, tasks)| tasks).filter(|tasks| tasks.count > 1 || !files.each.is_empty());
+    let out = sweep.and_then(|tasks| tasks.worker.as_ref()).map_or(&[][..], |worker| &worker.out);
+    let listing = sources.list(base, out, &*client.reporter)?;
+    let input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
+    input.upload_for(client, intent).await
+}
+
+impl Input {
+    /// Reads the values of an intent's job. Sets the number of its tasks, and its storage if it
+    /// `needs_storage`. Paths are relative to `base`.
+    pub fn read(
+        base: &Path,
+        sources: &Sources,
+        mut listing: Option<Listing>,
+        each: &[String],
+        intent: &mut Intent,
+        needs_storage: bool,
+    ) -> anyhow::Result<Self> {
+        let Some(component) = intent.workloads.iter_mut().find(|workload| workload.tasks.is_some()) else {
+            return Ok(Self::default());
+        };
+        let command = component.command();
+        let tasks = component.tasks.get_or_insert_default();
+        let Some(worker) = &mut tasks.worker else { return Ok(Self::default()) };
+        if each.is_empty() && tasks.count > 1 {
+            values::check_placeholders(&command, &Values::default(), &[])?;
+        }
+        let (values, mut notes) = values::read(base, each, listing.as_ref().map(|listing| &*listing.files), &command)?;
+        let names: Vec<_> = values.lists.iter().filter_map(|list| list.name.as_deref()).collect();
+        worker
+            .out
+            .iter()
+            .try_for_each(|out| out.check_placeholders(&names))
+            .map_err(|why| anyhow::anyhow!("--out {why}"))?;
+        if sources.paths.len() > 1 {
+            worker.sources = sources.paths.iter().map(|path| path.display().to_string()).collect();
+        }
+        worker.columns = values.lists.iter().any(|list| list.is_column);
+        let has_stdin = worker.stdin;
+        let scattered =
+            listing.as_mut().filter(|_| worker.scatter).map(|listing| scattering::take(listing, &values.all_paths()));
+        let scattered = scattered.transpose()?.unwrap_or_default();
+        let mut bytes = listing.as_ref().map_or(0, Listing::bytes);
+        if !scattered.is_empty() {
+            bytes += scattering::storage(&scattered, &values);
+            notes.extend(values.lists.iter().filter_map(|list| scattering::mismatch(&scattered, list)));
+            anyhow::ensure!(
+                needs_storage || bytes < component.workload.resources.storage.to_units(),
+                "the input files alone need {} of disk space wherever a task runs: raise --disk, or omit it",
+                size(bytes)
+            );
+        }
+        if !values.lists.is_empty() {
+            tasks.count = u32::try_from(values.count())?;
+            component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(u16::MAX));
+        }
+        if tasks.count > 1 || !values.lists.is_empty() {
+            notes.extend(placeholders::unreplaced(component, &values));
+        }
+        if needs_storage {
+            // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
+            let bytes = bytes / STORAGE_STEP * STORAGE_STEP;
+            let storage = &mut component.workload.resources.storage;
+            *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
+        }
+        Ok(Self { listing, scattered, values, has_stdin, notes })
+    }
+
+    /// Returns the notes, after a line about the files that starts with `verb`.
+    pub fn summary(&self, verb: &str) -> Vec<String> {
+        let describe = |listing: &Listing| {
+            [format!("{verb} {}", listing.describe(&self.scattered))].into_iter().chain(listing.notes.clone())
+        };
+        self.listing.iter().flat_map(describe).chain(self.notes.clone()).collect()
+    }
+
+    /// Uploads it as the input of the intent's job.
+    pub async fn upload_for(self, client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
+        if let (Some(reference), Some(worker)) = (self.upload(client, &intent.name).await?, intent.worker_mut()) {
+            worker.input = Some(reference);
+        }
+        Ok(())
+    }
+
+    /// Uploads it, and returns its reference; `None` if it is empty.
+    pub async fn upload(self, client: &Client, job: &str) -> anyhow::Result<Option<String>> {
+        self.summary("sending").iter().for_each(|line| client.reporter.report(Event::Job { name: job, text: line }));
+        let Self { listing, scattered, values, has_stdin, .. } = self;
+        let mut files = Vec::new();
+        if has_stdin {
+            client.reporter.report(Event::ReadingInput);
+            let mut file = spawn_blocking(save_stdin).await??;
+            let digest = upload_written(client, move |to| io::copy(&mut file, to).map(drop)).await?;
+            files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
+        }
+        if let Some(listing) = listing {
+            let own = if scattered.is_empty() { Vec::new() } else { parts::divide(&scattered, MAX_ARCHIVES / 2) };
+            let common = parts::divide(&listing.files, MAX_ARCHIVES - own.len());
+            let mut names = Vec::new();
+            let mut archives = Vec::new();
+            for (groups, ending) in [(common, ARCHIVE_ENDING), (own, Worker::SCATTERED)] {
+                for (number, group) in groups.into_iter().enumerate() {
+                    names.push(format!("{number:03}{ending}"));
+                    archives.push(Part::Archive(group));
+                }
+            }
+            let digests = upload(client, &archives, "packing").await?;
+            files.extend(names.into_iter().zip(digests).map(|(name, digest)| LibraryFile { name, digest }));
+            let stamps = stamps_of(listing.files.iter().chain(&scattered));
+            warn_of_changes(client, job, &spawn_blocking(move || stamps.changed()).await?);
+        }
+        if !values.lists.is_empty() {
+            let Uploaded { digest, .. } = read(&client.upload(routes::blobs(), serde_json::to_vec(&values)?).await?)?;
+            files.push(LibraryFile { name: VALUES_FILE.to_owned(), digest });
+        }
+        if files.is_empty() {
+            return Ok(None);
+        }
+        let JobInput { reference } = read(&client.post(routes::inputs(), &InputBody { files }).await?)?;
+        Ok(Some(reference))
+    }
+}
+
+/// This isn't an error, because a project's folder often has a growing log that the job never reads.
+fn warn_of_changes(client: &Client, job: &str, changed: &[PathBuf]) {
+    if !changed.is_empty() {
+        let warning = format!(
+            "warning: {} changed while the input was being packed, so the job may get a mix of old and new data. If it needs \
+             this data, run it again when no program is writing to the input",
+            listed_paths(changed)
+        );
+        client.reporter.report(Event::Job { name: job, text: &warning });
+    }
+}
+
+/// Keeps an endless pipe from filling the temporary folder, which may be in memory.
+const MAX_STDIN: u64 = 1 << 30;
+
+/// Copies all of standard input to a temporary file.
+fn save_stdin() -> anyhow::Result<std::fs::File> {
+    let failed = "cannot copy standard input to a temporary file";
+    let mut file = tempfile::tempfile().context(failed)?;
+    let size = io::copy(&mut io::stdin().lock().take(MAX_STDIN + 1), &mut file).context(failed)?;
+    ensure!(size <= MAX_STDIN, "standard input exceeds {} GiB: send it as a file with --in", MAX_STDIN >> 30);
+    file.rewind()?;
+    Ok(file)
+}

@@ -1,0 +1,142 @@
+//! Reads the archive of a result: passes its output on, and has its files written.
+
+use std::{
+    io::{self, Read},
+    path::{Path, PathBuf},
+    sync::{Arc, atomic::AtomicBool},
+};
+
+use archive::{Details, Entry, Kind};
+use daemon::{
+    api::schema::{Checkpoint, Intent, TaskResult},
+    clock,
+    layout::{Destinations, read_entries},
+};
+use orchestrator::intent::{Out, OutKind};
+use tokio::task::block_in_place;
+use worker::archive::{DELETED, FILES, STREAMS};
+
+use super::{output::Printer, results::Writer};
+use crate::{Client, delivery::versions::move_to_earlier, routes, text::Cell as _};
+
+/// The parts of a result to use.
+#[derive(Clone, Copy)]
+pub(super) struct Uses {
+    /// Its standard output, and its standard error.
+    pub(super) streams: [bool; 2],
+    pub(super) files: bool,
+}
+
+/// The receivers of results.
+#[derive(Default)]
+pub(super) struct Unpacker {
+    pub(super) printer: Printer,
+    pub(super) writer: Option<Writer>,
+    /// Ends the reading.
+    pub(super) is_interrupted: Arc<AtomicBool>,
+    /// The number and the bytes of the files that stay on the node, because there is no writer.
+    pub(super) unfetched: (usize, u64),
+}
+
+/// Passes a file of the working folder to the writer, or notes that it is left out.
+fn stage(writer: &mut Writer, task: u32, has_failed: bool, path: &Path, entry: Entry<'_>) -> anyhow::Result<()> {
+    let is_folder = entry.kind == Kind::Folder;
+    writer.remarks.written.extend(writer.destinations.matching(path, is_folder).filter(|_| !has_failed));
+    let is_plain = matches!(entry.kind, Kind::File | Kind::Folder | Kind::Symlink(_));
+    let Some(to) = writer.destinations.of_file(task, has_failed, path, is_folder).filter(|_| is_plain) else {
+        writer.remarks.leave_out(path);
+        return Ok(());
+    };
+    writer.delivery.stage(&to, entry)
+}
+
+/// Passes a checkpoint to the writer, as if the task had written it to the output `folder`.
+fn stage_checkpoint(writer: &mut Writer, task: u32, folder: &Path, mut bytes: impl Read) -> anyhow::Result<()> {
+    read_entries(&mut bytes, &AtomicBool::new(false), |entry| {
+        stage(writer, task, false, &folder.join(&entry.path), entry)
+    })
+    .map(drop)
+}
+
+impl Unpacker {
+    /// Reads an archive; `write` takes the new bytes of each stream.
+    pub(super) fn unpack(
+        &mut self,
+        result: &TaskResult,
+        uses: Uses,
+        mut bytes: impl Read,
+        mut write: impl FnMut(usize, &[u8]) -> io::Result<()>,
+    ) -> anyhow::Result<()> {
+        let task = result.task;
+        let has_failed = result.failure.is_some();
+        let digest = read_entries(&mut bytes, &self.is_interrupted, |entry| {
+            let writer = self.writer.as_mut().filter(|_| uses.files);
+            let path = &entry.path.clone();
+            if let Some(stream) = STREAMS.iter().position(|name| path == Path::new(name) && entry.kind == Kind::File) {
+                let bytes: &mut dyn Read = if uses.streams[stream] {
+                    self.printer.begin(result.run);
+                    &mut self.printer.along(stream, entry.content, &mut write)
+                } else {
+                    entry.content
+                };
+                if let Some(writer) = writer
+                    && let Some(to) = writer.destinations.of_output(task, has_failed, path)
+                {
+                    let output = Entry {
+                        path: path.clone(),
+                        kind: Kind::File,
+                        mode: None,
+                        modified: None,
+                        details: Details::default(),
+                        size: entry.size,
+                        extents: Vec::new(),
+                        content: &mut *bytes,
+                    };
+                    writer.delivery.stage(&to, output)?;
+                }
+                io::copy(bytes, &mut io::sink())?;
+            } else if let Ok(path) = path.strip_prefix(DELETED) {
+                writer.into_iter().for_each(|writer| writer.stage_deleted(result, path, entry.details.replaces));
+            } else if let (Some(writer), Ok(path)) = (writer, path.strip_prefix(FILES)) {
+                stage(writer, task, has_failed, path, entry)?;
+            } else if uses.files && entry.kind != Kind::Folder {
+                self.unfetched = (self.unfetched.0 + 1, self.unfetched.1.saturating_add(entry.size));
+            }
+            Ok(())
+        })?;
+        anyhow::ensure!(
+            result.archive.as_ref().is_none_or(|archive| archive.digest == digest),
+            "its stored result is damaged"
+        );
+        Ok(())
+    }
+}
+
+/// Writes checkpoints to `checkpoints/JOB/TASK`, and calls `on_written` with the folder of each.
+pub async fn write_checkpoints(
+    client: &Client,
+    job: &Intent,
+    checkpoints: &[Checkpoint],
+    on_written: impl Fn(&Checkpoint, &Path),
+) -> anyhow::Result<()> {
+    let name = job.name.cell();
+    let out = Out { path: format!("checkpoints/{name}"), shared: None, kind: OutKind::Folder };
+    let root = PathBuf::from(&out.path);
+    let mut writer = Writer::new(Destinations::new(vec![out], true), job.name.clone(), job.id, 1, clock::wall());
+    let tell = |note: &String| client.step(&format!("{name}: {note}"));
+    for checkpoint in checkpoints {
+        let task = checkpoint.task;
+        let number = checkpoint.task.to_string();
+        let bytes = client.reader(routes::checkpoint(job.id, &number)).await?;
+        block_in_place(|| stage_checkpoint(&mut writer, task, &root, bytes))?;
+        let folder = root.join(&number);
+        if folder.exists() {
+            writer.remarks.aside.extend(move_to_earlier(&root, &[number.into()])?);
+        }
+        writer.finish(&TaskResult { task, ..TaskResult::default() })?;
+        writer.remarks.take_moves().iter().for_each(tell);
+        on_written(checkpoint, &folder);
+    }
+    writer.notes(false).iter().for_each(tell);
+    Ok(())
+}

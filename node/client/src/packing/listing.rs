@@ -1,0 +1,401 @@
+//! Finds the files that travel below some paths, and checks that their links will work.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsStr,
+    fs::{self, Metadata},
+    os::unix::fs::MetadataExt as _,
+    path::{Component, Path, PathBuf},
+};
+
+use anyhow::{Context as _, bail, ensure};
+use archive::MAX_DEPTH;
+use compose::Permitted;
+use kernel::Digest;
+use system::files::Stamp;
+
+use super::{
+    decisions::Undecided,
+    rules::{Entry, Rules, Scope, Verdict},
+};
+use crate::{
+    stamps::{Links, Stamps},
+    text::{count, listed_paths, size},
+};
+
+pub use super::rules::{Purpose, RULES};
+
+/// The most links that a path may lead through, as in Linux.
+const MAX_HOPS: usize = 40;
+
+/// A file, a link or a folder that travels.
+#[derive(Debug, Clone, Default)]
+pub struct File {
+    /// Its path on this machine.
+    pub path: PathBuf,
+    /// Its path below the working folder or the mount.
+    pub name: PathBuf,
+    pub size: u64,
+    pub is_folder: bool,
+    pub mode: u32,
+    /// The state of a regular file when it was listed.
+    pub(crate) stamp: Option<Stamp>,
+}
+
+/// The contents of a working folder or a mount.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// In the order of their paths, each folder before its contents.
+    pub files: Vec<File>,
+    pub left_out: Vec<PathBuf>,
+    pub notes: Vec<String>,
+}
+
+/// A file or a folder to list.
+pub struct Source {
+    /// Without links.
+    pub root: PathBuf,
+    /// Its path in the listing.
+    pub name: PathBuf,
+    /// Whether the user has chosen that path, so that it may replace the files of earlier sources.
+    pub replaces: bool,
+    /// The paths below it that are left out, unless `.tomboloignore` includes them or their folder.
+    pub results: BTreeSet<PathBuf>,
+}
+
+/// The links that are replaced by their targets.
+enum Following {
+    None,
+    All,
+    /// Those that wouldn't work as links, if their targets may travel.
+    Permitted(Permitted),
+}
+
+/// Lists sources, one after another.
+pub struct Walk<'a> {
+    rules: Rules,
+    following: Following,
+    undecided: &'a mut Undecided,
+    /// The names that need a decision unless another source has them, each with its source's root and its path below that.
+    doubtful: Vec<(PathBuf, PathBuf, PathBuf)>,
+    files: BTreeMap<PathBuf, File>,
+    left_out: Vec<PathBuf>,
+    /// The links whose targets must arrive too.
+    links: Vec<File>,
+    replaced: Option<PathBuf>,
+    /// The folders that are being listed, without links.
+    open: Vec<PathBuf>,
+}
+
+impl File {
+    pub fn new(path: PathBuf, name: PathBuf, metadata: &Metadata) -> Self {
+        let size = if metadata.is_file() { metadata.len() } else { 0 };
+        Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp: Stamp::of_file(metadata) }
+    }
+
+    pub const fn is_link(&self) -> bool {
+        !self.is_folder && self.stamp.is_none()
+    }
+}
+
+impl Source {
+    pub const fn new(root: PathBuf, name: PathBuf) -> Self {
+        Self { root, name, replaces: false, results: BTreeSet::new() }
+    }
+}
+
+pub(crate) fn bytes_of(files: &[File]) -> u64 {
+    files.iter().map(|file| file.size).sum()
+}
+
+/// Returns the state that files had when they were listed.
+pub(crate) fn stamps_of<'a>(files: impl IntoIterator<Item = &'a File>) -> Stamps {
+    let regular = files.into_iter().filter(|file| file.stamp.is_some());
+    Stamps::of(regular.map(|file| (file.path.clone(), file.stamp)), Links::Kept)
+}
+
+impl Listing {
+    pub fn bytes(&self) -> u64 {
+        bytes_of(&self.files)
+    }
+
+    /// Returns a digest of the names, sizes and modification times of the files.
+    pub fn digest(&self) -> anyhow::Result<Digest> {
+        let states =
+            self.files.iter().map(|file| (file.name.as_os_str(), file.size, file.stamp.map(|stamp| stamp.modified)));
+        Ok(Digest::of(&serde_json::to_vec(&Vec::from_iter(states))?))
+    }
+
+    /// Describes the files, together with the `scattered` ones that have been taken out.
+    pub fn describe(&self, scattered: &[File]) -> String {
+        let files = self.files.iter().chain(scattered).filter(|file| !file.is_folder).count();
+        let part = if scattered.is_empty() { String::new() } else { format!(" ({} scattered)", scattered.len()) };
+        let names = listed_paths(&self.left_out);
+        let left_out = if names.is_empty() { names } else { format!("; left out: {names}") };
+        format!("{}{part}, {}{left_out}", count(files, "file"), size(self.bytes() + bytes_of(scattered)))
+    }
+}
+
+impl<'a> Walk<'a> {
+    pub const fn new(purpose: Purpose, follows_links: bool, undecided: &'a mut Undecided) -> Self {
+        Self {
+            rules: Rules::new(purpose),
+            following: if follows_links { Following::All } else { Following::None },
+            undecided,
+            doubtful: Vec::new(),
+            files: BTreeMap::new(),
+            left_out: Vec::new(),
+            links: Vec::new(),
+            replaced: None,
+            open: Vec::new(),
+        }
+    }
+
+    pub fn for_container(permitted: Permitted, undecided: &'a mut Undecided) -> Self {
+        Self { following: Following::Permitted(permitted), ..Self::new(Purpose::Container, false, undecided) }
+    }
+
+    /// Adds a file or a folder that the user has named, and that travels whatever the rules say about it.
+    pub fn add_source(&mut self, source: &Source) -> anyhow::Result<()> {
+        let root = &source.root;
+        let metadata = fs::metadata(root).with_context(|| format!("cannot read {}", root.display()))?;
+        if !source.name.as_os_str().is_empty() {
+            self.insert(File::new(root.clone(), source.name.clone(), &metadata), source.replaces)?;
+        }
+        if metadata.is_dir() {
+            let scope = self.rules.start_at(root)?;
+            self.add_contents(source, root, Path::new(""), scope)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a path would travel with the folder `root`.
+    pub fn travels_with(&mut self, root: &Path, path: &Path) -> anyhow::Result<bool> {
+        self.rules.travels_with(root, path)
+    }
+
+    /// Returns the names that stay at home, for a caller that sends the others itself.
+    pub fn into_left_out(mut self) -> anyhow::Result<Vec<PathBuf>> {
+        self.report_undecided()?;
+        Ok(self.left_out)
+    }
+
+    fn report_undecided(&mut self) -> std::io::Result<()> {
+        let mut open = self.doubtful.iter().filter(|(name, ..)| !self.files.contains_key(name));
+        open.try_for_each(|(_, root, below)| self.undecided.add(root, below))
+    }
+
+    pub fn finish(mut self) -> anyhow::Result<Listing> {
+        self.report_undecided()?;
+        self.check_links()?;
+        let Self { files, mut left_out, replaced, .. } = self;
+        left_out.retain(|name| !files.contains_key(name));
+        left_out.sort();
+        let mut notes = Vec::new();
+        if let Some(name) = replaced {
+            notes.push(format!("a later --in replaces some files from an earlier --in, including {}", name.display()));
+        }
+        let files: Vec<_> = files.into_values().collect();
+        if let Some([file, inner]) =
+            files.array_windows().find(|[one, next]| !one.is_folder && next.name.starts_with(&one.name))
+        {
+            return Err(clash(file, inner));
+        }
+        Ok(Listing { files, left_out, notes })
+    }
+
+    /// Adds the entries of a folder, whose path in the source is `below`.
+    fn add_contents(&mut self, source: &Source, folder: &Path, below: &Path, scope: Scope) -> anyhow::Result<()> {
+        self.open.push(folder.to_owned());
+        self.rules.enter(&source.root.join(below))?;
+        for entry in fs::read_dir(folder).with_context(|| unreadable(folder))? {
+            let entry = entry.with_context(|| unreadable(folder))?;
+            self.add(source, &entry, &below.join(entry.file_name()), scope)?;
+        }
+        self.open.pop();
+        Ok(())
+    }
+
+    fn add(&mut self, source: &Source, found: &fs::DirEntry, below: &Path, scope: Scope) -> anyhow::Result<()> {
+        let real = found.path();
+        let name = source.name.join(below);
+        let kind = found.file_type().with_context(|| unreadable(&real))?;
+        let is_link_kept = self.rules.purpose == Purpose::Packages
+            || self.rules.purpose == Purpose::Container && scope == Scope::Installed;
+        let is_checked = kind.is_symlink() && !is_link_kept;
+        let target = if is_checked { self.followed(source, &real, below)? } else { None };
+
+        let is_folder = target.as_ref().map_or(kind.is_dir(), |target| target.is_dir());
+        let is_special = !(kind.is_file() || kind.is_dir() || kind.is_symlink());
+        let is_result =
+            source.results.contains(&real) && !real.ancestors().take(2).any(|path| self.rules.includes(path));
+        let entry = Entry { path: &source.root.join(below), real: &real, is_folder };
+        let inner = match if is_special || is_result { Verdict::Stays } else { self.rules.decide(&entry, scope)? } {
+            Verdict::Travels(inner) => inner,
+            Verdict::Undecided => {
+                self.doubtful.push((name, source.root.clone(), below.to_owned()));
+                return Ok(());
+            }
+            Verdict::Stays => {
+                self.left_out.push(name);
+                return Ok(());
+            }
+        };
+
+        let is_followed = target.is_some();
+        let metadata = target.as_ref().map_or_else(|| found.metadata(), fs::metadata);
+        let metadata = metadata.with_context(|| unreadable(&real))?;
+        let file = File::new(target.unwrap_or(real), name, &metadata);
+        if is_folder {
+            ensure!(
+                file.name.iter().count() <= MAX_DEPTH,
+                "{} has folders that are more than {MAX_DEPTH} levels deep: list it in {RULES}",
+                source.root.join(below.iter().next().unwrap_or_default()).display()
+            );
+            if is_followed {
+                self.rules.start_at(&file.path)?;
+            }
+            let before = (self.files.len(), self.left_out.len());
+            self.add_contents(source, &file.path, below, inner)?;
+            if inner == Scope::Excluded && self.files.len() == before.0 {
+                self.left_out.truncate(before.1);
+                self.left_out.push(file.name);
+                return Ok(());
+            }
+        } else if is_checked && !is_followed && has_content(&file.path) {
+            self.links.push(file.clone());
+        }
+        self.insert(file, source.replaces)
+    }
+
+    /// Returns the target of a link, if that is sent in its place.
+    fn followed(&mut self, source: &Source, link: &Path, below: &Path) -> anyhow::Result<Option<PathBuf>> {
+        let target = if matches!(self.following, Following::None) { None } else { self.target_of(link) };
+        let Some(target) = target.filter(|target| has_content(target)) else { return Ok(None) };
+        if let Following::Permitted(Permitted { project, allowed }) = &self.following {
+            let is_inside = archive::link_target(below, &fs::read_link(link)?).is_some();
+            if is_inside && self.rules.travels_with(&source.root, &target)? {
+                return Ok(None);
+            }
+            let is_allowed = allowed.iter().any(|allowed| target.starts_with(allowed));
+            if !is_allowed && !project.as_ref().map_or(Ok(false), |root| self.rules.travels_with(root, &target))? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(target))
+    }
+
+    /// Refuses links that work here, but wouldn't at the provider.
+    fn check_links(&mut self) -> anyhow::Result<()> {
+        let is_sent = |link: &&File| self.files.get(&link.name).is_some_and(|file| file.path == link.path);
+        let broken = self.links.iter().filter(is_sent).filter(|link| self.resolve(link, MAX_HOPS).is_none());
+        let broken: Vec<_> = broken.map(|link| &link.path).collect();
+        let Some(link) = broken.iter().min() else { return Ok(()) };
+        let target = link.canonicalize()?;
+        let target = target.display();
+        let remedy = match self.following {
+            Following::None => {
+                // A line such as `data/` only matches a link that is followed.
+                let mut lines = String::new();
+                for (folder, name) in broken.iter().filter_map(|link| link.parent().zip(link.file_name())) {
+                    if !self.rules.travels_with(folder, &folder.join(name))? {
+                        lines += &format!("add !/{} to {} and ", name.display(), folder.join(RULES).display());
+                    }
+                }
+                format!("{lines}pass --follow-links to send copies of the targets, or ")
+            }
+            Following::Permitted(_) if !link.starts_with(link.canonicalize()?) => {
+                format!("add '--allow {target}' to send a copy, or ")
+            }
+            Following::Permitted(_) | Following::All => String::new(),
+        };
+        let others = if broken.len() > 1 { format!(", like {} more", broken.len() - 1) } else { String::new() };
+        bail!(
+            "the link {} to {target} would be broken at the provider{others}: {remedy}list the link in {RULES}",
+            link.display()
+        )
+    }
+
+    /// Returns the name that a link leads to among the listed files.
+    fn resolve(&self, link: &File, hops: usize) -> Option<PathBuf> {
+        let mut name = link.name.parent()?.to_owned();
+        for part in fs::read_link(&link.path).ok()?.components() {
+            match part {
+                Component::CurDir => {}
+                Component::ParentDir => name = name.parent()?.to_owned(),
+                Component::Normal(part) => {
+                    name.push(part);
+                    let (_, file) =
+                        self.files.range(name.clone()..).next().filter(|(path, _)| path.starts_with(&name))?;
+                    if file.name == name && file.is_link() {
+                        name = self.resolve(file, hops.checked_sub(1)?)?;
+                    }
+                }
+                Component::RootDir | Component::Prefix(_) => return None,
+            }
+        }
+        Some(name)
+    }
+
+    /// Returns where a link leads; `None` for a folder above the link, which would be followed for ever.
+    fn target_of(&self, link: &Path) -> Option<PathBuf> {
+        let target = link.canonicalize().ok()?;
+        if self.open.iter().any(|folder| folder.starts_with(&target)) { None } else { Some(target) }
+    }
+
+    fn insert(&mut self, file: File, replaces: bool) -> anyhow::Result<()> {
+        match self.files.get(&file.name) {
+            Some(known) if known.is_folder && file.is_folder => return Ok(()),
+            Some(known) if file.is_link() && file.path.canonicalize().is_ok_and(|path| path == known.path) => {
+                return Ok(());
+            }
+            Some(known) if known.path.canonicalize().is_ok_and(|path| path == file.path) => {}
+            Some(known) if replaces && !known.is_folder => self.replaced = Some(file.name.clone()),
+            Some(known) if known.path != file.path => return Err(clash(known, &file)),
+            Some(_) | None => {}
+        }
+        self.files.insert(file.name.clone(), file);
+
+        let (most, what, remedy) = match self.rules.purpose {
+            Purpose::Input => (
+                worker::archive::MAX_FILES,
+                "the input",
+                "leave some out with .tomboloignore, or send them with --mount",
+            ),
+            Purpose::Mount | Purpose::Container | Purpose::Packages => (
+                rear_proto::folders::MAX_FILES,
+                "the folder",
+                "leave some out with .tomboloignore, or send its subfolders separately",
+            ),
+        };
+        if self.files.len() > most {
+            let tops: Vec<_> = self.files.keys().filter_map(|name| name.iter().next()).collect();
+            let largest = tops.chunk_by(PartialEq::eq).max_by_key(|files| files.len()).filter(|files| files.len() > 1);
+            let folder = largest.map_or(OsStr::new("."), |files| files[0]).display();
+            bail!("{what} has more than {most} files, most of them in {folder}: {remedy}");
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether a path leads to a file or a folder, unlike a dangling link or one to a device.
+fn has_content(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|metadata| metadata.is_file() || metadata.is_dir())
+}
+
+fn unreadable(path: &Path) -> String {
+    format!("cannot read {}; to leave it out, use {RULES}", path.display())
+}
+
+fn clash(one: &File, other: &File) -> anyhow::Error {
+    let name = one.name.display();
+    let one = one.path.display();
+    let other = other.path.display();
+    anyhow::anyhow!(
+        "{one} and {other} would both be copied to {name} in the working folder: give one of them another \
+         destination with --in SOURCE:PATH"
+    )
+}
+
+#[cfg(test)]
+mod tests;

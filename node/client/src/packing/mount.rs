@@ -1,0 +1,126 @@
+//! Stores a folder or a file of this machine that a workload mounts.
+
+use std::{
+    borrow::Cow,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use compose::SINGLE_FILE;
+use daemon::api::schema::{FolderBody, FolderParts, StoredFolder};
+use orchestrator::intent::{Image, Intent, local_folder};
+use rear_proto::pod::{Mount, VolumeSource};
+use tokio::task::spawn_blocking;
+
+use super::{
+    listing::{File, Listing, RULES, Source, Walk, stamps_of},
+    parts, upload,
+};
+use crate::{Client, read, routes, text::listed_paths};
+
+/// The most parts of a mount, which a manifest allows.
+const MAX_PARTS: usize = 2048;
+
+/// A mount whose files have been listed.
+pub struct LocalMount {
+    /// Without links.
+    pub path: PathBuf,
+    /// Its path as the user knows it.
+    pub shown: String,
+    /// What stands for it in an intent until it has been stored.
+    pub reference: String,
+    /// Whether it is a file, which then has the name [`SINGLE_FILE`] in its folder.
+    pub is_file: bool,
+    pub listing: Listing,
+}
+
+impl LocalMount {
+    pub fn list(path: &Path, shown: String, mut walk: Walk<'_>) -> anyhow::Result<Self> {
+        let path = path.canonicalize().with_context(|| format!("cannot read {shown}"))?;
+        let is_file = path.is_file();
+        ensure!(is_file || path.is_dir(), "{shown} is not a regular file or a folder: save its data to a file");
+        let name = PathBuf::from(if is_file { SINGLE_FILE } else { "" });
+
+        walk.add_source(&Source::new(path.clone(), name))?;
+        let reference = local_folder::reference(&path).map_err(|refusal| anyhow!("{}", refusal.text()))?.to_string();
+        Ok(Self { path, shown, reference, is_file, listing: walk.finish()? })
+    }
+
+    /// Returns the files, with an empty folder wherever a container mounts something over one that is left out. Fails if such a
+    /// path doesn't exist at all, since no engine can create it in a read-only mount.
+    fn with_mount_points(&self, intent: &Intent) -> anyhow::Result<Cow<'_, [File]>> {
+        let mut files = Cow::from(&self.listing.files);
+        let own = VolumeSource::Library { reference: self.reference.clone() };
+        for component in &intent.workloads {
+            let Image::Pod(pod) = &component.workload.image else { continue };
+            let own_volumes = pod.volumes.iter().filter(|volume| volume.source == own);
+            let names: Vec<_> = own_volumes.map(|volume| &volume.name).collect();
+            for container in pod.all_containers() {
+                for outer in container.mounts.iter().filter(|mount| names.contains(&&mount.volume)) {
+                    self.add_mount_points(outer, &container.mounts, &mut files)?;
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    fn add_mount_points(&self, outer: &Mount, all: &[Mount], files: &mut Cow<'_, [File]>) -> anyhow::Result<()> {
+        let inner = all.iter().filter_map(|mount| Path::new(&mount.path).strip_prefix(&outer.path).ok());
+        // The first name is enough: below another mount, the rest is that one's matter.
+        for name in inner.filter_map(|path| path.iter().next()) {
+            let Err(index) = files.binary_search_by(|file| file.name.as_path().cmp(Path::new(name))) else { continue };
+            let path = self.path.join(name);
+            let shown = &self.shown;
+            let text = name.display();
+            let remedy = match path.symlink_metadata() {
+                Ok(metadata) if metadata.is_dir() => {
+                    files.to_mut().insert(index, File::new(path, name.into(), &metadata));
+                    continue;
+                }
+                Ok(_) => format!("send yours by adding !/{text} to {RULES}, or choose another path"),
+                Err(_) => format!("create {shown}/{text}"),
+            };
+            bail!(
+                "cannot mount anything at {}/{text}, because the read-only {shown} has no {text}: {remedy}",
+                outer.path
+            );
+        }
+        Ok(())
+    }
+
+    pub async fn upload(&self, client: &Client) -> anyhow::Result<FolderParts> {
+        self.upload_files(client, &self.listing.files).await
+    }
+
+    async fn upload_files(&self, client: &Client, files: &[File]) -> anyhow::Result<FolderParts> {
+        let parts = parts::of_folder(files, MAX_PARTS);
+        upload::upload_folder(client, &parts, &format!("packing {}", self.shown)).await
+    }
+
+    /// Stores the files, and makes an intent refer to them. Returns a warning if they have changed meanwhile.
+    pub async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
+        let parts = self.upload_files(client, &self.with_mount_points(intent)?).await?;
+        let stamps = stamps_of(&self.listing.files);
+        let changed = spawn_blocking(move || stamps.changed());
+
+        let reference = store_parts(client, &self.path, parts).await?;
+        intent.replace_folder(&self.reference, &reference);
+
+        let changed = changed.await?;
+        if changed.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "warning: {} changed while {} was being packed, so the mount may have a mix of old and new data",
+            listed_paths(&changed),
+            self.shown
+        )))
+    }
+}
+
+/// Makes uploaded parts the current version of the folder at a path, and returns its reference.
+pub(crate) async fn store_parts(client: &Client, path: &Path, parts: FolderParts) -> anyhow::Result<String> {
+    let body = FolderBody { name: local_folder::name(path), parts };
+    let StoredFolder { reference } = read(&client.post(routes::folders(), &body).await?)?;
+    Ok(reference)
+}

@@ -1,0 +1,97 @@
+//! Saves a volume as a tar archive.
+
+use std::{
+    io::{self, Write},
+    path::Path,
+};
+
+use anyhow::Context as _;
+use daemon::api::schema::Volume;
+use tempfile::TempDir;
+use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId};
+
+use super::{
+    backup, meter,
+    output::Output,
+    remote::{self, Patience},
+    select,
+    staging::{self, SNAPSHOT},
+};
+use crate::{Client, error::WrongUsage, events::Metered};
+
+/// Saves a volume of a backup, which `open` returns the output for.
+pub async fn export_backup(
+    client: &Client,
+    name: &str,
+    number: u64,
+    open: impl FnOnce() -> anyhow::Result<Output>,
+) -> anyhow::Result<()> {
+    let (application, volume) = select::split(name);
+    let volume = volume.ok_or_else(|| WrongUsage("give the volume's full name, as APP/VOLUME".into()))?;
+    let mut archive = backup::archive(client, application, number, volume, Holes::Zeros).await?;
+    save(client, open()?, move |to| Ok(io::copy(&mut archive, to).map(drop)?)).await
+}
+
+pub async fn export(client: &Client, patience: Patience, volume: &Volume, output: Output) -> anyhow::Result<()> {
+    let temporary;
+    let folder = match &output {
+        Output::File { partial, .. } => partial,
+        Output::Stream(_) => {
+            temporary = staging::temporary()?;
+            temporary.path()
+        }
+    };
+    let store = download(client, patience, volume, Path::new(""), folder).await;
+    if store.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(Error::NotFound | Error::Incomplete))) {
+        // There is nothing to resume.
+        let _ = std::fs::remove_dir_all(folder);
+    }
+    let store = store.with_context(|| format!("cannot export {}", volume.name))?;
+    save(client, output, move |to| Ok(store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, to)?)).await
+}
+
+/// Returns a file or folder of a volume as an archive, which can be read for as long as the temporary folder exists. After an
+/// error, the archive lacks its end marker.
+pub async fn part(
+    client: &Client,
+    patience: Patience,
+    volume: &Volume,
+    inner: &Path,
+) -> anyhow::Result<(io::PipeReader, TempDir)> {
+    let folder = staging::temporary()?;
+    let store = download(client, patience, volume, inner, folder.path()).await?;
+    let (reader, writer) = io::pipe()?;
+    tokio::task::spawn_blocking(move || store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, writer));
+    Ok((reader, folder))
+}
+
+/// Copies the files at `inner` into a store in `folder`.
+pub async fn download(
+    client: &Client,
+    patience: Patience,
+    volume: &Volume,
+    inner: &Path,
+    folder: &Path,
+) -> anyhow::Result<Store> {
+    let store = staging::open(folder)?;
+    let attempt = async |client: &Client, progress: &Progress| {
+        let source = &remote::connect(client, volume, false).await?.below(inner);
+        let volumes = &[(daemon::volumes::id_in(&source.list().await?, &volume.key), VolumeId::ONLY)];
+        let copied = Transfer { source, sink: &store.sink(SNAPSHOT), volumes, progress }.run().await;
+        copied.map_err(|error| staging::explain(error, folder))
+    };
+    staging::note_skipped(client, &patience.retry(client, &format!("copying {}", volume.name), attempt).await?);
+    Ok(store)
+}
+
+async fn save(
+    client: &Client,
+
+    output: Output,
+    content: impl FnOnce(&mut dyn Write) -> anyhow::Result<()> + Send + 'static,
+) -> anyhow::Result<()> {
+    let writing =
+        meter::counting(client, "writing the archive", |counter| output.write(|to| content(&mut Metered(to, counter))));
+    // Only the text is kept, since a broken pipe among the causes would count as success.
+    writing.await.map_err(|error| anyhow::anyhow!("cannot finish the archive: {error:#}"))
+}
