@@ -24,11 +24,10 @@ use kernel::{DomainKey, FlavourId, NodeId, Resources, Span, Time, planted::Bug};
 use manager_messages::{OpenZone, Partner, ZoneTerms};
 use rear_proto::{
     Flavour,
-    flavour::{Domain, Party},
+    flavour::{Domain, Party, Stub},
     local::{Caller, NodeIdentity},
     membership::Role,
     operator::ZoneId,
-    stub::Stub,
 };
 
 use crate::{

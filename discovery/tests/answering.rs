@@ -4,7 +4,7 @@ use crate::common::*;
 use discovery::{Config, Effect, Input};
 use kernel::{FlavourId, Span};
 use manager_messages::ToDiscovery;
-use rear_proto::{Response, local::Caller, message::List, stub::Stub};
+use rear_proto::{Response, flavour::Stub, local::Caller, message::List};
 
 fn stocked() -> World {
     let mut world = world();

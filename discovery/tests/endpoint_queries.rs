@@ -423,7 +423,7 @@ fn a_stub_replaces_its_offer_and_is_not_listed() {
     let gone = offer(2, 1, 1, 1);
     world.up(2);
     world.receive_offers(2, vec![gone.clone(), offer(2, 2, 1, 1)]);
-    let stub = rear_proto::stub::Stub::NotShared.flavour(gone.origin, gone.provider, gone.domain, Span::secs(9));
+    let stub = rear_proto::flavour::Stub::NotShared.flavour(gone.origin, gone.provider, gone.domain, Span::secs(9));
     let asked = requests(&world.discover(1, "cpu>=4", 5));
     world.answer(asked[0].0, 2, Ok(flavours(vec![stub])));
     assert_eq!(world.find("", 9), [2]);

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{wire::codec, workload::Status};
+use crate::wire::codec;
 
 /// The cause of a failure or a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,16 +114,6 @@ impl From<Reason> for (String, Vec<u8>) {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
-    }
-}
-
-impl Status {
-    /// Returns the cause of a failure or a restart, if it is known.
-    pub const fn cause(&self) -> Option<Cause> {
-        match self {
-            Self::Failed { reason } | Self::BackingOff { reason, .. } => reason.cause,
-            Self::Starting | Self::Running | Self::Succeeded | Self::Stopped => None,
-        }
     }
 }
 

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, fmt};
 use kernel::{DomainKey, FlavourId, NodeId, Resources, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{lending::LendingTerms, price::Price, stub::Stub};
+use crate::{
+    lending::LendingTerms,
+    price::{Currency, Money, Period, Price},
+};
 
 /// An offer.
 ///
@@ -48,6 +51,22 @@ pub struct Flavour {
     pub gpu_price_part: Option<u64>,
     /// Set if the flavour sells nothing, and only leads to data that its provider keeps.
     pub stub: Option<Stub>,
+}
+
+impl Flavour {
+    /// Returns the offer as it would be if all guests with a notice had left.
+    #[must_use]
+    pub fn without_guests(&self) -> Self {
+        Self { available: self.available.saturating_add(&self.lending.preemptible).min(&self.base), ..self.clone() }
+    }
+
+    /// Returns the offer with the most that a standby order could get, if jobs of the buyer's own domain made room too.
+    #[must_use]
+    pub fn after_turns(&self) -> Self {
+        let mut offer = self.without_guests();
+        offer.available = offer.available.saturating_add(&self.lending.slots).min(&self.base);
+        offer
+    }
 }
 
 crate::growing!(Flavour);
@@ -304,5 +323,42 @@ impl Location {
     pub fn is(&self, word: &str) -> bool {
         let same = |field: &Option<String>| field.as_ref().is_some_and(|text| text.eq_ignore_ascii_case(word));
         same(&self.country) || same(&self.city) || same(&self.notes)
+    }
+}
+
+/// The reason why a flavour is a *stub*, which sells nothing, and only leads the owners of kept data to its provider.
+///
+/// A stub stands in for an offer that its reader can no longer see. It has that offer's origin, but none of its amounts, properties or
+/// prices. The only valid order for it has an empty partition and the channel key of the data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Stub {
+    /// The provider has withdrawn the offer, or is being drained.
+    Withdrawn,
+    /// The offer is not shared with the reader's domain, as after a loan.
+    NotShared,
+}
+
+impl Stub {
+    /// Returns the stub for the offer with this origin, which also serves as its id.
+    pub fn flavour(self, origin: FlavourId, provider: Party, domain: Domain, expires_in: Span) -> Flavour {
+        Flavour {
+            id: origin,
+            epoch: Epoch::default(),
+            owner: provider.node,
+            domain,
+            provider,
+            kind: Kind::K8Slice(K8Slice::default()),
+            base: Resources::default(),
+            available: Resources::default(),
+            properties: Properties::default(),
+            policies: Policies::default(),
+            price: Price { amount: Money(0), currency: Currency::EUR, period: Period::Hour, priced: Vec::new() },
+            location: None,
+            origin,
+            expires_in,
+            lending: LendingTerms::default(),
+            gpu_price_part: None,
+            stub: Some(self),
+        }
     }
 }

@@ -6,10 +6,7 @@
 use kernel::{Resources, Span, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    flavour::Flavour,
-    refusal::{Code, Refusal},
-};
+use crate::refusal::{Code, Refusal};
 
 /// A standby order lapses this long after its last repeat. Repeats are at most 30 s apart, so a lost one does no harm.
 pub const STANDBY_TIMEOUT: Span = Span::secs(90);
@@ -101,22 +98,6 @@ pub struct LendingTerms {
     pub lendable: Option<Resources>,
     /// Set while the machine takes no guests.
     pub closed: Option<Closed>,
-}
-
-impl Flavour {
-    /// Returns the offer as it would be if all guests with a notice had left.
-    #[must_use]
-    pub fn without_guests(&self) -> Self {
-        Self { available: self.available.saturating_add(&self.lending.preemptible).min(&self.base), ..self.clone() }
-    }
-
-    /// Returns the offer with the most that a standby order could get, if jobs of the buyer's own domain made room too.
-    #[must_use]
-    pub fn after_turns(&self) -> Self {
-        let mut offer = self.without_guests();
-        offer.available = offer.available.saturating_add(&self.lending.slots).min(&self.base);
-        offer
-    }
 }
 
 impl Refusal {

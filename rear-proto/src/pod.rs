@@ -29,10 +29,7 @@ pub use self::{
     ulimits::{Ulimit, Ulimits},
     usage::{ContainerUsage, MAX_USAGE, PodUsage, UsedGpu},
 };
-use crate::{
-    refusal::{Code, Refusal},
-    workload::Restart,
-};
+use crate::refusal::{Code, Refusal};
 
 /// The most bytes of a pod's JSON.
 pub const MAX_POD: usize = 64 << 10;
@@ -182,6 +179,27 @@ pub struct Container {
     /// For an init container: whether it keeps running beside the others, which start when it is ready.
     #[serde(skip_serializing_if = "is_default")]
     pub sidecar: bool,
+}
+
+/// The restart policy of a workload: whether the provider starts it again after it has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Restart {
+    /// Restarts it, even after a success.
+    Always,
+    /// Restarts it after a failure.
+    #[default]
+    OnFailure,
+    /// Doesn't restart it.
+    Never,
+    /// Starts it again only if its provider has stopped or lost it, not if its program has exited.
+    OnInterruption,
+}
+
+impl Restart {
+    /// Returns whether a program that fails by itself starts again.
+    pub const fn after_failure(self) -> bool {
+        matches!(self, Self::Always | Self::OnFailure)
+    }
 }
 
 /// The Linux capabilities that containers may have. Entry points of official images need them to change the owners of

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use kernel::{Digest, Key, Resources, Span};
 use serde::{Deserialize, Serialize};
 
-pub use crate::cause::{Cause, Reason};
+pub use crate::{
+    cause::{Cause, Reason},
+    pod::Restart,
+};
 use crate::{
     library::Reference,
     pod::{Pod, VolumeSource},
@@ -207,27 +210,6 @@ pub struct Port {
     pub port: u16,
 }
 
-/// The restart policy of a workload: whether the provider starts it again after it has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Restart {
-    /// Restarts it, even after a success.
-    Always,
-    /// Restarts it after a failure.
-    #[default]
-    OnFailure,
-    /// Doesn't restart it.
-    Never,
-    /// Starts it again only if its provider has stopped or lost it, not if its program has exited.
-    OnInterruption,
-}
-
-impl Restart {
-    /// Returns whether a program that fails by itself starts again.
-    pub const fn after_failure(self) -> bool {
-        matches!(self, Self::Always | Self::OnFailure)
-    }
-}
-
 /// The status of a replica, as its provider reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Status {
@@ -251,6 +233,16 @@ pub enum Status {
     },
     /// It was stopped on request.
     Stopped,
+}
+
+impl Status {
+    /// Returns the cause of a failure or a restart, if it is known.
+    pub const fn cause(&self) -> Option<Cause> {
+        match self {
+            Self::Failed { reason } | Self::BackingOff { reason, .. } => reason.cause,
+            Self::Starting | Self::Running | Self::Succeeded | Self::Stopped => None,
+        }
+    }
 }
 
 impl Status {

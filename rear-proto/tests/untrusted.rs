@@ -10,7 +10,7 @@ use rear_proto::{
         Deploy, FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage, Report, ResourceOffer,
         Undeploy,
     },
-    flavour::{Aggregatable, Flavour, Party},
+    flavour::{Aggregatable, Flavour, Party, Stub},
     gpu::GpuFilter,
     limits::*,
     membership::{Descriptor, IssuerList, Revocation, Token},
@@ -23,7 +23,6 @@ use rear_proto::{
     refusal::{Code, Refusal},
     selector::{Bounds, Field, Filter, Selector, WordTest},
     signed::{Signable, Signed},
-    stub::Stub,
     wire::{codec, frame},
     workload::{Deployment, LogLine, Port, Program, Status},
 };

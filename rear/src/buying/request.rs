@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
 use manager_messages::{ClusterId, DataPlace, OfferQuery, Preferences, RemoteData, SearchOptions};
 use rear_proto::{
-    Code, Flavour, Mode, Refusal, Selector, Trace, price::Rate, selector::Filter, story::Action, stub::Stub,
+    Code, Flavour, Mode, Refusal, Selector, Trace, flavour::Stub, price::Rate, selector::Filter, story::Action,
 };
 
 use super::{

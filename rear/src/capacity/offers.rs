@@ -11,10 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::{DomainKey, FlavourId, NodeId, Quantity, Resources, Span, planted::Bug};
 use rear_proto::{
     Code, Epoch, Flavour, Refusal, Row, Table,
-    flavour::{Domain, Party},
+    flavour::{Domain, Party, Stub},
     gpu::{self, Device},
     lending::LendingTerms,
-    stub::Stub,
 };
 
 use super::allocations::Allocations;

@@ -1,7 +1,7 @@
 //! The buyer's orders for the offer with its data: probes for more room, and stubs.
 
 use manager_messages::RemoteData;
-use rear_proto::{Code, local::Placement, stub::Stub};
+use rear_proto::{Code, flavour::Stub, local::Placement};
 
 use super::*;
 
