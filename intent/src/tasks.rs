@@ -122,6 +122,13 @@ impl Intent {
         self.workloads.iter().find_map(|component| Some((component, component.tasks.as_ref()?)))
     }
 
+    /// Returns how long a place must last for one of its tasks, if its user has said so.
+    pub fn task_time(&self) -> Option<Span> {
+        let (job, _) = self.job()?;
+        // A shell always continues in the next allocation.
+        if self.is_shell() { None } else { job.workload.wall }
+    }
+
     /// Returns the settings of its workers, to complete them.
     pub fn worker_mut(&mut self) -> Option<&mut Worker> {
         self.workloads.iter_mut().find_map(|component| component.tasks.as_mut()?.worker.as_mut())

@@ -3,7 +3,7 @@
 mod deliveries;
 mod evidence;
 pub(crate) mod instances;
-pub(crate) mod lifetimes;
+mod lifetimes;
 mod providers;
 mod retry;
 pub(crate) mod rows;

@@ -18,10 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::unmet::Unmet;
 pub(crate) use self::unmet::special_abilities;
-use crate::{
-    batch::lifetimes::task_time,
-    intent::{Intent, LocalBuild},
-};
+use crate::intent::{Intent, LocalBuild};
 
 /// The most providers that an explanation names, so that it stays readable.
 const MAX_NAMED: usize = 3;
@@ -339,7 +336,7 @@ impl Diagnosis {
         let local_build = local_build(intent);
         let mut named = Vec::new();
         for provider in eligible(local_build.is_some(), providers) {
-            let lack_of_time = task_time(intent).and_then(|time| provider.lack_of_time(time, now));
+            let lack_of_time = intent.task_time().and_then(|time| provider.lack_of_time(time, now));
             let obstacle = lack_of_time.or_else(|| provider.obstacle(&selector, now))?;
             named.push((provider.name.clone(), obstacle));
         }

@@ -5,10 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{Key, NodeId, Span, Time};
-use rear_proto::tasks::{Brief, ReturnAddress};
+use kernel::{Span, Time};
 
-use super::state::Batch;
 use crate::{
     context::{Context, TimerKind},
     messages::{SlotNews, Transfer},
@@ -36,6 +34,11 @@ impl Deliveries {
         self.until.is_some()
     }
 
+    /// Notes that the worker of a slot was cut off.
+    pub(super) fn expect(&mut self, slot: u16) {
+        self.expected.insert(slot);
+    }
+
     /// Begins the wait, now that other nodes may be within reach again.
     pub(super) fn begin_wait(&mut self, now: Time) {
         if !self.expected.is_empty() {
@@ -57,45 +60,18 @@ impl Deliveries {
             self.until = Some(now + NEXT_TIMEOUT);
         }
     }
-}
-
-impl Batch {
-    /// Returns the settings for the job's workers.
-    pub(crate) fn brief(&self, me: NodeId, set: &ReplicaSet, lease: Span) -> Option<Brief> {
-        let (component, _) = set.intent().job()?;
-        let mut brief = component.brief(set.id(), lease)?;
-        if self.uses_allocations {
-            let job = Key::derive("address of a job", &[set.id().as_bytes(), &self.edition.to_be_bytes()]);
-            brief.return_address = Some(ReturnAddress { node: me, job });
-        }
-        Some(brief)
-    }
-
-    /// Notes that the contact with a slot's worker has ended.
-    pub(super) fn expect_delivery(&mut self, now: Time, set: &ReplicaSet, index: usize) {
-        let Some(slot) = set[index].slot() else { return };
-        let has_handed_over = set[index].is_closed_slot() || (slot.is_leaving && slot.is_idle());
-        if !self.uses_allocations || has_handed_over {
-            return;
-        }
-        self.deliveries.expected.insert(slot.number);
-        // After a sleep, one worker may be back before the connection to another one has timed out.
-        if now < self.waits_for_reports {
-            self.deliveries.begin_wait(now);
-        }
-    }
 
     /// Ends a wait whose time is over, or sets the timer for that.
-    pub(super) fn watch_deliveries(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
-        let Some(until) = self.deliveries.until else { return };
+    pub(super) fn watch(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        let Some(until) = self.until else { return };
         if cx.now < until {
             cx.timers.set_earlier(cx.timer(TimerKind::Job), until);
             return;
         }
-        self.deliveries.until = None;
+        self.until = None;
         // Without any contact, this node may still be offline, and waits once more when it isn't.
         if has_contact(set) {
-            self.deliveries.expected.clear();
+            self.expected.clear();
         }
     }
 }

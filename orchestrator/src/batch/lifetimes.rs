@@ -6,7 +6,7 @@ use manager_messages::allocations::Lifetime;
 use rear_proto::{tasks::TaskEnd, workload::Cause};
 
 use super::{slot::Slot, state::Batch};
-use crate::{context::Context, intent::Intent, replica::set::ReplicaSet};
+use crate::{context::Context, replica::set::ReplicaSet};
 
 /// The beginning and the end of an allocation are each this part of it. The margin allows for slow starts, and for
 /// clocks that differ.
@@ -14,13 +14,6 @@ const MARGIN_PARTS: u64 = 4;
 
 /// The losses that a task counts for a whole allocation that was too short, so that the second one makes it fail.
 const WHOLE_ALLOCATION: u8 = 3;
-
-/// Returns how long a place must last for a task of an intent, if its user has said so.
-pub(crate) fn task_time(intent: &Intent) -> Option<Span> {
-    let (job, _) = intent.job()?;
-    // A shell always continues in the next allocation.
-    if intent.is_shell() { None } else { job.workload.wall }
-}
 
 impl Slot {
     /// Notes that the slot's task has ended. The slot begins another one only if that has its whole time.
@@ -46,6 +39,20 @@ impl Batch {
         if !self.uses_allocations {
             self.uses_allocations = true;
             self.is_unsaved = true;
+        }
+    }
+
+    /// Notes that the contact with a slot's worker has ended.
+    pub(super) fn expect_delivery(&mut self, now: Time, set: &ReplicaSet, index: usize) {
+        let Some(slot) = set[index].slot() else { return };
+        let has_handed_over = set[index].is_closed_slot() || (slot.is_leaving && slot.is_idle());
+        if !self.uses_allocations || has_handed_over {
+            return;
+        }
+        self.deliveries.expect(slot.number);
+        // After a sleep, one worker may be back before the connection to another one has timed out.
+        if now < self.waits_for_reports {
+            self.deliveries.begin_wait(now);
         }
     }
 

@@ -20,7 +20,7 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{deliveries::Deliveries, evidence::Providers, lifetimes::task_time, spending::Spending};
+use super::{deliveries::Deliveries, evidence::Providers, spending::Spending};
 use crate::{
     batch::tasks::TaskTable,
     context::{Context, TimerKind},
@@ -215,7 +215,7 @@ impl Batch {
             }
         }
         self.free_lost_slots(cx, set);
-        self.watch_deliveries(cx, set);
+        self.deliveries.watch(cx, set);
         let is_live = set.is_live();
         self.judge_providers(cx, set);
 
@@ -334,7 +334,7 @@ impl Batch {
         if let Some(index) = holder
             && index < set.replicas.len()
         {
-            let task_time = task_time(set.intent());
+            let task_time = set.intent().task_time();
             let replica = &mut set[index];
             // If this node has given the task out twice, its holder is another slot, which may still be running it.
             let ended_elsewhere = replica.place().map(|place| place.node) != node;

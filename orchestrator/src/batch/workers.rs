@@ -4,9 +4,9 @@
 //! round trip to this node between two tasks. Its *share* is a part of all other tasks, which the worker runs while
 //! this node is unreachable. The slots that have a share are called *lanes*.
 
-use kernel::{RequestId, Span};
+use kernel::{Key, NodeId, RequestId, Span};
 use rear_proto::{
-    tasks::{Attempt, Plan, Progress, Share},
+    tasks::{Attempt, Brief, Plan, Progress, ReturnAddress, Share},
     workload::{Cause, Status},
 };
 
@@ -35,6 +35,17 @@ const SHARE_INTERVAL: Span = Span::secs(1);
 const REPORT_TIMEOUT: Span = Span::secs(5);
 
 impl Batch {
+    /// Returns the settings for the job's workers.
+    pub(crate) fn brief(&self, me: NodeId, set: &ReplicaSet, lease: Span) -> Option<Brief> {
+        let (component, _) = set.intent().job()?;
+        let mut brief = component.brief(set.id(), lease)?;
+        if self.uses_allocations {
+            let job = Key::derive("address of a job", &[set.id().as_bytes(), &self.edition.to_be_bytes()]);
+            brief.return_address = Some(ReturnAddress { node: me, job });
+        }
+        Some(brief)
+    }
+
     /// Returns how many tasks a worker should have, including the running one.
     fn depth(&self) -> usize {
         if self.runs_once {

@@ -9,7 +9,6 @@ use manager_messages::Site;
 use rear_proto::user::UserName;
 
 use crate::{
-    batch::lifetimes::task_time,
     queue::{
         line::{Claim, Line, Rank},
         shares::{Held, Shares},
@@ -90,7 +89,7 @@ fn requirements(set: &ReplicaSet, index: usize) -> String {
     let selector = set.intent().selector(set[index].component(), set[index].workload());
     let pinned = set.local_build(index).map(|build| build.name).unwrap_or_default();
     let ceiling = set.ceiling(index).map(|rate| rate.to_string()).unwrap_or_default();
-    let time = task_time(set.intent()).unwrap_or_default();
+    let time = set.intent().task_time().unwrap_or_default();
     format!("{selector}; {ceiling}; {}; {time};{pinned}", set.intent().term)
 }
 

@@ -4,6 +4,8 @@
 //! of that run. This node keeps these lines, so that a replica has one log across stops and restarts, wherever it
 //! starts again. Each replica's lines have a row beside those of the exits.
 
+mod runs;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{IntentId, RequestId};
@@ -12,15 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     list::{SHORT_LOG_BYTES, log_size, memory_of},
-    set::ReplicaSet,
-    state::{Replica, State},
+    state::Replica,
 };
-use crate::{
-    context::Context,
-    intent::Intent,
-    messages::Effect,
-    view::{Continuation, LaterLines, Log, LogPlace, WholeLog},
-};
+use crate::{context::Context, intent::Intent, messages::Effect, view::Continuation};
 
 /// The most bytes of text that are kept of a replica's earlier runs: as much as a provider hands over.
 const HISTORY_BYTES: usize = 256 << 10;
@@ -42,6 +38,7 @@ struct LogRecord {
     number: u16,
     lines: Vec<LogLine>,
     next: u64,
+    has_last_run: bool,
 }
 
 impl Record for LogRecord {}
@@ -54,6 +51,8 @@ struct LogHistory {
     lines: Vec<LogLine>,
     /// The number after the last line, even if the lines have been dropped.
     next: u64,
+    /// Whether the provider has handed over the lines of the run that was stopped last.
+    has_last_run: bool,
     latest_run: LatestRun,
 }
 
@@ -92,8 +91,14 @@ impl LogHistories {
         let Some((name, history)) = stopping else { return };
         if let LatestRun::Stopping(_, run) = std::mem::take(&mut history.latest_run) {
             history.append(&run, lines);
+            history.has_last_run = !lines.is_empty();
             self.unsaved.insert(name.clone());
         }
+    }
+
+    /// Returns whether a replica's provider needn't repeat the end of the run that was stopped last.
+    pub(super) fn has_last_run(&self, replica: &Replica) -> bool {
+        self.by_name.get(&replica.workload.name).is_some_and(|history| history.has_last_run)
     }
 
     /// Forgets the logs of the replicas that an update changes or removes, as Docker does when it replaces a container.
@@ -116,9 +121,14 @@ impl LogHistories {
         for name in std::mem::take(&mut self.unsaved) {
             let key = [cx.intent.as_bytes(), KEY_INFIX, name.as_bytes()].concat();
             cx.emit(Effect::Keep(match self.by_name.get(&name) {
-                Some(LogHistory { component, number, lines, next, .. }) => {
-                    let record =
-                        LogRecord { component: component.clone(), number: *number, lines: lines.clone(), next: *next };
+                Some(LogHistory { component, number, lines, next, has_last_run, .. }) => {
+                    let record = LogRecord {
+                        component: component.clone(),
+                        number: *number,
+                        lines: lines.clone(),
+                        next: *next,
+                        has_last_run: *has_last_run,
+                    };
                     Row::put(Table::Ended, key, &record)
                 }
                 None => Row::drop(Table::Ended, key),
@@ -131,8 +141,8 @@ impl LogHistories {
     /// # Errors
     /// If the record can't be read.
     pub(crate) fn restore(&mut self, name: &str, bytes: &[u8]) -> Result<(), RecordError> {
-        let LogRecord { component, number, lines, next } = record::decode(Table::Ended, bytes)?;
-        let history = LogHistory { component, number, lines, next, latest_run: LatestRun::Stopped };
+        let LogRecord { component, number, lines, next, has_last_run } = record::decode(Table::Ended, bytes)?;
+        let history = LogHistory { component, number, lines, next, has_last_run, latest_run: LatestRun::Stopped };
         self.by_name.insert(name.to_owned(), history);
         Ok(())
     }
@@ -165,117 +175,4 @@ impl LogHistories {
 pub(crate) fn log_of(key: &[u8]) -> Option<(IntentId, &str)> {
     let (id, rest) = key.split_first_chunk()?;
     Some((IntentId(*id), str::from_utf8(rest.strip_prefix(KEY_INFIX)?).ok()?))
-}
-
-impl ReplicaSet {
-    /// Prepares to keep the log of a running replica that is about to be stopped.
-    pub(crate) fn await_last_lines(&mut self, index: usize) {
-        let replica = &self.replicas[index];
-        let State::Deployed { request, .. } = replica.state else { return };
-        // The output of a task is part of its result, and the other kinds run no program.
-        if replica.is_slot() || replica.is_service() || self.buys_capacity() {
-            return;
-        }
-        let run = self.continuation(replica);
-        let history = self.log_histories.of(replica);
-        if !history.is_stopping(request) {
-            history.latest_run = LatestRun::Stopping(request, run);
-        }
-    }
-
-    /// Keeps the log of an ended replica whose exit is about to be forgotten.
-    pub(crate) fn keep_ended_log(&mut self, index: usize) {
-        let replica = &self.replicas[index];
-        let Some(exit) = &replica.exit else { return };
-        if replica.is_slot() || replica.is_service() {
-            return;
-        }
-        let run = self.continuation(replica);
-        let history = self.log_histories.of(replica);
-        history.append(&run, &exit.lines);
-        history.latest_run = LatestRun::Stopped;
-        self.log_histories.unsaved.insert(replica.workload.name.clone());
-    }
-
-    /// Notes which runs continue the kept logs. Forgets a log if such a run has left its place without handing over
-    /// its lines, because nothing would show that they are missing.
-    pub(crate) fn follow_runs(&mut self) {
-        for replica in self.replicas.iter() {
-            let Some(history) = self.log_histories.by_name.get_mut(&replica.workload.name) else { continue };
-            match (&history.latest_run, &replica.state) {
-                (LatestRun::Stopped, State::Deployed { request, .. }) => {
-                    history.latest_run = LatestRun::Started(*request);
-                }
-                (LatestRun::Started(request), _) if replica.request() != Some(*request) && replica.exit.is_none() => {
-                    self.log_histories.by_name.remove(&replica.workload.name);
-                    self.log_histories.unsaved.insert(replica.workload.name.clone());
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// Returns the log of the first replica that has one, among all replicas or those that match the name `workload`.
-    /// `present` is the log of that replica's present run; a stopped replica is only chosen if there is none.
-    pub(crate) fn whole_log(&self, present: Option<Log<'_>>, workload: Option<&str>, from: u64) -> Option<WholeLog> {
-        let name = match &present {
-            Some(log) => log.replica,
-            None => self.first_with_history(workload)?,
-        };
-        let replica = self.replicas.iter().find(|replica| replica.workload.name == name);
-        let history = self.log_histories.by_name.get(name);
-        let mut log = WholeLog { replica: name.to_owned(), has_earlier_run: history.is_some(), ..WholeLog::default() };
-        if let Some(history) = history {
-            log.component.clone_from(&history.component);
-            log.kept.extend(history.lines.iter().filter(|line| line.seq >= from).cloned());
-            log.kept_until = history.next;
-        }
-        if let Some(replica) = replica {
-            log.component.clone_from(&replica.component);
-        }
-
-        let latest_run = history.map(|history| &history.latest_run);
-        match (present.map(|log| log.place), latest_run) {
-            (Some(LogPlace::Kept(lines)), _) => {
-                let run = self.continuation(replica?);
-                log.kept.extend(lines.iter().map(|line| run.place(line)).filter(|line| line.seq >= from));
-                if let Some(last) = lines.last() {
-                    log.kept_until = run.number(last.seq).saturating_add(1);
-                }
-            }
-            (_, Some(LatestRun::Stopping(request, run))) => log.later = LaterLines::Live(*request, run.clone()),
-            (Some(LogPlace::Live(request)), _) => log.later = LaterLines::Live(request, self.continuation(replica?)),
-            (None, _) if replica.is_some() && self.is_live() => log.later = LaterLines::AfterStart,
-            (None, _) => {}
-        }
-        Some(log)
-    }
-
-    /// Returns the name of the first replica with an earlier run, among all or those that match the name `workload`.
-    fn first_with_history(&self, workload: Option<&str>) -> Option<&str> {
-        let matching = self.log_histories.by_name.iter().filter(|(name, history)| {
-            let numbered = format!("{}-{}", history.component, history.number);
-            workload.is_none_or(|wanted| wanted == *name || wanted == history.component || wanted == numbered)
-        });
-        let components = &self.full_intent().workloads;
-        let (name, _) = matching.min_by_key(|(_, history)| {
-            let position = components.iter().position(|component| component.workload.name == history.component);
-            (position, history.number)
-        })?;
-        Some(name)
-    }
-
-    /// Returns how the lines of a replica's present run continue its log.
-    fn continuation(&self, replica: &Replica) -> Continuation {
-        let first = self.log_histories.by_name.get(&replica.workload.name).map_or(0, |history| history.next);
-        let component = self.full_intent().component(&replica.component);
-        let mut service = None;
-        if component.is_some_and(|component| component.service_names().len() > 1)
-            && let Some(pod) = replica.workload.pod()
-            && pod.all_containers().count() == 1
-        {
-            service = pod.all_containers().next().map(|container| container.name.clone());
-        }
-        Continuation { first, service }
-    }
 }

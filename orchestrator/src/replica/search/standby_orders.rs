@@ -10,7 +10,6 @@ use manager_messages::{DataPlace, Outlook, SearchOptions, Site, ToRear};
 use rear_proto::{Code, Refusal};
 
 use crate::{
-    batch::lifetimes::task_time,
     context::Context,
     messages::Effect,
     queue::entry::behind_earlier_intent,
@@ -89,7 +88,7 @@ impl Placer {
         SearchOptions {
             user: cx.line.shares.node_user.or(set.intent.user),
             is_slot: replica.is_slot() && !only_collects,
-            task_time: task_time(&set.intent).filter(|_| replica.is_slot()),
+            task_time: set.intent.task_time().filter(|_| replica.is_slot()),
             prefers_firm: set.needs_firm_contract(replica),
             only_collects,
             workload,
