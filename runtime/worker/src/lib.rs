@@ -160,7 +160,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
     } else {
         TcpListener::bind((Ipv4Addr::UNSPECIFIED, WORKER_PORT))?.into()
     };
-    let shared = Arc::new(Shared::open(settings)?);
+    let shared = Arc::new(runner::take_over(settings)?);
     if is_contained {
         signals::listen(&shared)?;
     }
@@ -168,7 +168,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         unmanaged::follow_node()?;
     }
     work(&shared, listener)?;
-    if shared.state.lock().is_leaving { signals::exit() } else { Ok(()) }
+    if shared.state.lock().is_leaving { program::exit_as_terminated() } else { Ok(()) }
 }
 
 /// Runs a worker that accepts its customer at `listener`.
@@ -176,7 +176,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
 /// # Errors
 /// If it can't write to its folder.
 pub fn serve(settings: Settings, listener: TcpListener) -> io::Result<()> {
-    work(&Arc::new(Shared::open(settings)?), listener.into())
+    work(&Arc::new(runner::take_over(settings)?), listener.into())
 }
 
 fn work(shared: &Arc<Shared>, listener: socket2::Socket) -> io::Result<()> {

@@ -1,6 +1,8 @@
-//! Starts this program again, in its container.
+//! Starts this program again in its container, or ends it.
 
 use std::{fs, io, process::Command};
+
+use signal_hook::consts::SIGTERM;
 
 /// Returns a command that runs `words` as `exec` would.
 pub(crate) fn own_command(words: &[String]) -> io::Result<Command> {
@@ -10,4 +12,10 @@ pub(crate) fn own_command(words: &[String]) -> io::Result<Command> {
     let mut command = Command::new(own.next().unwrap_or_default());
     command.args(own).args(["enter-task", "--"]).args(words);
     Ok(command)
+}
+
+/// Exits as a process does that SIGTERM has killed.
+#[allow(clippy::exit, reason = "the worker is the whole process, and its journal is on the disk")]
+pub(crate) fn exit_as_terminated() -> ! {
+    std::process::exit(128 + SIGTERM)
 }

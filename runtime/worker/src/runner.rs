@@ -15,6 +15,7 @@ use rear_proto::{
 };
 
 use crate::{
+    Settings, autosave,
     baseline::Baseline,
     checkpoints, clock,
     command::{Invocation, Task},
@@ -62,6 +63,21 @@ struct Runner<'a> {
     survivors: Option<Family>,
     /// Variables that neither the image nor the user has set.
     defaults: Vec<(String, String)>,
+}
+
+/// Takes over the folder of a worker: recovers what an earlier one has left, and removes the rest.
+pub(crate) fn take_over(settings: Settings) -> io::Result<Shared> {
+    let shared = Shared::restore(settings)?;
+    if shared.settings.is_shell {
+        // If this fails, the shell starts from the customer's checkpoint.
+        let _ = autosave::recover(&shared);
+    }
+    Unfinished::forget(&shared.settings);
+    // A worker that has filled the disk must not start with a full one.
+    ["work", "output", "checkpoint", "restored", "copies", "supplies"]
+        .iter()
+        .try_for_each(|name| folder::empty(&shared.path(name)))?;
+    Ok(shared)
 }
 
 /// Runs tasks, until there are none and the customer has been away for a lease, or the provider stops the worker.

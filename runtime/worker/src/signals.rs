@@ -7,16 +7,10 @@ use signal_hook::{
     iterator::{SignalsInfo, exfiltrator::WithOrigin},
 };
 
-use crate::{process::Halt, state::Shared};
+use crate::{process::Halt, program::exit_as_terminated, state::Shared};
 
 /// An image may ask the engine for one of the others instead of SIGTERM.
 const STOPS: [i32; 4] = [SIGTERM, SIGINT, SIGQUIT, SIGWINCH];
-
-/// Exits as a process does that SIGTERM has killed.
-#[allow(clippy::exit, reason = "the worker is the whole process, and its journal is on the disk")]
-pub(crate) fn exit() -> ! {
-    std::process::exit(128 + SIGTERM)
-}
 
 /// Handles the signals from now on.
 pub(crate) fn listen(shared: &Arc<Shared>) -> io::Result<()> {
@@ -28,7 +22,7 @@ pub(crate) fn listen(shared: &Arc<Shared>) -> io::Result<()> {
             shared.change(|state| match origin.signal {
                 SIGXFSZ => state.halt(Halt::DiskLimit),
                 // No customer has connected yet, so there is nothing to save or to report.
-                _ if state.connection == 0 => exit(),
+                _ if state.connection == 0 => exit_as_terminated(),
                 _ => state.leave(),
             });
         }

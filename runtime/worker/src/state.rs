@@ -14,14 +14,13 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use rear_proto::tasks::{Attempt, Brief, Plan, Progress, RESULTS_FOLDER, STOP_GRACE, Share};
 
 use crate::{
-    Settings, autosave, clock,
-    folder::{self, Folder, Listing},
+    Settings, clock,
+    folder::{Folder, Listing},
     journal::Journal,
     messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat, new_id},
     parcel::Parcel,
     pause::Pause,
     process::Halt,
-    salvage::Unfinished,
     scratch::Scratch,
     streams::Streams,
     supplies::{Archive, Supplies},
@@ -115,7 +114,8 @@ pub(crate) struct State {
 }
 
 impl Shared {
-    pub(crate) fn open(settings: Settings) -> io::Result<Self> {
+    /// Reads the results that an earlier worker has left in the folder.
+    pub(crate) fn restore(settings: Settings) -> io::Result<Self> {
         let (journal, results) = Journal::open(settings.folder.join(RESULTS_FOLDER))?;
         let state = State {
             brief: None,
@@ -151,17 +151,7 @@ impl Shared {
             is_idle: false,
             has_ended: false,
         };
-        let shared = Self { settings, state: Mutex::new(state), pause: Pause::default(), changed: Condvar::new() };
-        if shared.settings.is_shell {
-            // If this fails, the shell starts from the customer's checkpoint.
-            let _ = autosave::recover(&shared);
-        }
-        Unfinished::forget(&shared.settings);
-        // A worker that has filled the disk must not start with a full one.
-        ["work", "output", "checkpoint", "restored", "copies", "supplies"]
-            .iter()
-            .try_for_each(|name| folder::empty(&shared.path(name)))?;
-        Ok(shared)
+        Ok(Self { settings, state: Mutex::new(state), pause: Pause::default(), changed: Condvar::new() })
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {

@@ -59,7 +59,7 @@ impl Worker {
             image_folder: None,
         };
         let address = listener.local_addr().unwrap();
-        let shared = Arc::new(Shared::open(settings).unwrap());
+        let shared = Arc::new(runner::take_over(settings).unwrap());
         Self {
             folder,
             script,

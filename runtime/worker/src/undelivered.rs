@@ -5,7 +5,7 @@ use std::{fs, io, os::unix::net::UnixStream, path::Path, sync::Arc, thread};
 use kernel::Key;
 use rear_proto::tasks::{RETURN_ADDRESS_FILE, ReturnAddress};
 
-use crate::{Settings, server, state::Shared};
+use crate::{Settings, runner, server, state::Shared};
 
 /// The results that wait in a folder.
 #[derive(Clone)]
@@ -32,7 +32,7 @@ impl Undelivered {
             temporary: Vec::new(),
             image_folder: None,
         };
-        Ok(Self(Arc::new(Shared::open(settings)?)))
+        Ok(Self(Arc::new(runner::take_over(settings)?)))
     }
 
     /// Returns a new connection, on which the customer can make one call as to a worker.

@@ -17,7 +17,7 @@ use rustix::{
 };
 use socket2::Socket;
 
-use crate::{kernel_files, signals};
+use crate::{kernel_files, program::exit_as_terminated};
 
 /// How much later than its task a worker may get the signal with which Slurm ends their job.
 const SIGNAL_DELAY: Duration = Duration::from_millis(100);
@@ -79,7 +79,7 @@ pub(crate) fn follow_node() -> io::Result<()> {
         let output = io::stdout();
         // A pipe reports an error once its reader has closed it, without being asked for any event.
         while poll(&mut [PollFd::new(&output, PollFlags::empty())], None).is_err() {}
-        signals::exit()
+        exit_as_terminated()
     };
     thread::Builder::new().spawn(watch).map(drop)
 }
