@@ -8,21 +8,8 @@ use rear_proto::library::{Change, ItemName, LibraryAnswer, MAX_CHANGES, Position
 use crate::{
     Manager,
     catalogue::{Revision, State},
+    criteria::selects,
 };
-
-/// Returns whether a pattern selects a name; `*` stands for any letters.
-///
-/// The first place where a part fits is always good enough, so the time stays linear: partners send the pattern.
-pub fn selects(pattern: &str, name: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
-    let Some(mut name) = name.strip_prefix(start) else { return false };
-    let (parts, end) = rest.rsplit_once('*').unwrap_or(("", rest));
-    for part in parts.split('*') {
-        let Some(at) = name.find(part) else { return false };
-        name = &name[at + part.len()..];
-    }
-    name.ends_with(end)
-}
 
 impl Manager {
     /// Returns the changes that a partner may see after a position.

@@ -5,8 +5,6 @@ use std::str::FromStr;
 use rear_proto::{Code, Refusal, library::Blob, limits::MAX_WORD};
 use serde::{Deserialize, Serialize};
 
-use crate::changes::selects;
-
 /// The most licences, and the most kinds, of a subscription: more than any policy lists.
 const MAX_CHOICES: usize = 64;
 
@@ -114,6 +112,20 @@ impl FromStr for Kind {
         let unknown = || Refusal::new(Code::Malformed, "unknown kind: use files (also for models), image or component");
         [Self::Files, Self::Image, Self::Component].into_iter().find(|kind| kind.name() == text).ok_or_else(unknown)
     }
+}
+
+/// Returns whether a pattern selects a name; `*` stands for any letters.
+///
+/// The first place where a part fits is always good enough, so the time stays linear: partners send the pattern.
+pub fn selects(pattern: &str, name: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
+    let Some(mut name) = name.strip_prefix(start) else { return false };
+    let (parts, end) = rest.rsplit_once('*').unwrap_or(("", rest));
+    for part in parts.split('*') {
+        let Some(at) = name.find(part) else { return false };
+        name = &name[at + part.len()..];
+    }
+    name.ends_with(end)
 }
 
 #[cfg(test)]

@@ -5,11 +5,13 @@
 //!
 //! | file | purpose |
 //! |---|---|
+//! | `identity.rs` | the version of a folder, and its owner |
 //! | `kept.rs` | the folders on this machine, and the order in which they give way |
 //! | `sent.rs` | the copies that providers have of this node's folders |
 //! | `deletion.rs` | takes a deletion to those providers |
 
 mod deletion;
+pub(crate) mod identity;
 mod kept;
 mod sent;
 #[cfg(test)]
@@ -17,76 +19,24 @@ mod tests;
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 
-use kernel::{ClockCorrection, Digest, FlavourId, Key, OutgoingRequestId, Rebase as _, Ticket};
-use rear_proto::{
-    RecordError, Row, Signer, Table,
-    library::{ItemName, JOB_INPUT, Reference},
-    record::encrypted,
-};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use kernel::{ClockCorrection, Digest, Key, Rebase as _, Ticket};
+use rear_proto::{RecordError, Row, Signer, Table, record::encrypted};
+use serde::{Serialize, de::DeserializeOwned};
 
 use self::deletion::Rounds;
 pub use self::{
-    deletion::{ATTEMPT_TIMEOUT, RoundId},
-    kept::{Borrower, Kept, Lodger},
+    deletion::ATTEMPT_TIMEOUT,
+    identity::{Borrower, Folder, Lodger},
+    kept::Kept,
     sent::{Deletion, Sent},
 };
-use crate::messages::{Context, Effect};
+use crate::messages::{Context, Effect, FolderCommand};
 
 /// The starts of the rows' keys.
 const KEPT: &str = "executor/kept-folders/";
 const SENT: &str = "executor/sent-folders/";
 /// The most records of each kind. Beyond that, those that were used longest ago are dropped.
 const MAX_RECORDS: usize = 1024;
-
-/// One version of a mounted folder.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Folder {
-    pub item: ItemName,
-    pub manifest: Digest,
-}
-
-impl Folder {
-    /// Returns the version that a reference names, if it has a digest.
-    pub fn of(reference: &Reference) -> Option<Self> {
-        Some(Self { item: reference.item.clone(), manifest: reference.manifest()? })
-    }
-
-    /// Returns what its records are found by. A new version of a local folder replaces the old one, since nobody can name that
-    /// any more. The revisions of a published item exist side by side.
-    pub fn identity(&self) -> String {
-        if self.is_local() { self.item.to_string() } else { format!("{}@{}", self.item, self.manifest) }
-    }
-
-    /// Returns whether it is a local folder or the input of a job, rather than a revision.
-    pub fn is_local(&self) -> bool {
-        self.item.local_folder().is_some() || self.item.as_ref() == JOB_INPUT
-    }
-
-    /// Returns its name for people.
-    pub fn name(&self) -> &str {
-        self.item.local_folder().unwrap_or(self.item.as_ref())
-    }
-}
-
-/// A command of the operator, or a report of the daemon.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FolderCommand {
-    /// A folder's files are here, and were just used. It replaces the owner's earlier version.
-    Keep { folder: Folder, borrower: Option<Borrower>, bytes: u64 },
-    /// The provider of an offer gets a folder. The random `secret` deletes its copies, unless it has such a secret already.
-    Send { folder: Folder, offer: FlavourId, bytes: u64, secret: Digest },
-    /// The space of this [idle](Folders::idle) folder is needed.
-    Evict(Key),
-    /// Delete the folders of these owners from this machine, and this node's own from its providers too.
-    Delete(Vec<(Folder, Option<Lodger>)>),
-    /// Make an attempt at the deletions of these folders now, and respond when it has ended.
-    AskProviders(Vec<Folder>),
-    /// The files of these [removable](Folders::removable) folders are gone.
-    Removed(Vec<Key>),
-    /// The daemon has carried out an [`Effect::RemoveFolders`].
-    FinishRemoval(OutgoingRequestId),
-}
 
 /// What this node remembers about folders.
 #[derive(Debug)]

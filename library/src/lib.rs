@@ -33,9 +33,8 @@ mod subscription;
 mod tests;
 
 pub use catalogue::{COMMIT_DIGITS, Item, NEWEST, Revision, Share, State, subject};
-pub use changes::selects;
-pub use criteria::{Criteria, Kind};
-pub use folders::{ATTEMPT_TIMEOUT, Borrower, Deletion, Folder, FolderCommand, Folders, Kept, Lodger, RoundId, Sent};
+pub use criteria::{Criteria, Kind, selects};
+pub use folders::{ATTEMPT_TIMEOUT, Borrower, Deletion, Folder, Folders, Kept, Lodger, Sent};
 pub use manager::Manager;
-pub use messages::{Command, Effect, Input};
+pub use messages::{Command, Effect, FolderCommand, Input, RoundId};
 pub use subscription::{DEFAULT_INTERVAL, Subscription, SubscriptionId};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{Digest, DomainKey, NodeId, OutgoingRequestId, Span, Ticket};
+use kernel::{Digest, DomainKey, FlavourId, Key, NodeId, OutgoingRequestId, Span, Ticket};
 use rear_proto::{
     Refusal, Request, Response, Row,
     library::{Blob, Change, ItemName, Position, RevisionName},
@@ -12,7 +12,7 @@ use rear_proto::{
 
 use crate::{
     criteria::Criteria,
-    folders::{FolderCommand, RoundId},
+    folders::identity::{Borrower, Folder, Lodger},
     subscription::{Subscription, SubscriptionId},
 };
 
@@ -149,3 +149,26 @@ pub enum Effect {
         manifest: Digest,
     },
 }
+
+/// A command of the operator about folders, or a report of the daemon.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FolderCommand {
+    /// A folder's files are here, and were just used. It replaces the owner's earlier version.
+    Keep { folder: Folder, borrower: Option<Borrower>, bytes: u64 },
+    /// The provider of an offer gets a folder. The random `secret` deletes its copies, unless it has such a secret already.
+    Send { folder: Folder, offer: FlavourId, bytes: u64, secret: Digest },
+    /// The space of this [idle](crate::Folders::idle) folder is needed.
+    Evict(Key),
+    /// Delete the folders of these owners from this machine, and this node's own from its providers too.
+    Delete(Vec<(Folder, Option<Lodger>)>),
+    /// Make an attempt at the deletions of these folders now, and respond when it has ended.
+    AskProviders(Vec<Folder>),
+    /// The files of these [removable](crate::Folders::removable) folders are gone.
+    Removed(Vec<Key>),
+    /// The daemon has carried out an [`Effect::RemoveFolders`].
+    FinishRemoval(OutgoingRequestId),
+}
+
+/// The number of a round: one node's part in one attempt at a deletion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RoundId(pub(crate) u64);

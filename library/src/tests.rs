@@ -292,10 +292,10 @@ fn pattern_selects_names() {
         ("h*r*", "heart", true),
         ("h*x*", "heart", false),
     ] {
-        assert_eq!(crate::changes::selects(pattern, name), selects, "{pattern} {name}");
+        assert_eq!(crate::selects(pattern, name), selects, "{pattern} {name}");
     }
     // A partner chooses the pattern, so this must end.
-    assert!(!crate::changes::selects(&format!("{}x", "*a".repeat(60)), &"a".repeat(120)));
+    assert!(!crate::selects(&format!("{}x", "*a".repeat(60)), &"a".repeat(120)));
 }
 
 #[test]

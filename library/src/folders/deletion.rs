@@ -15,7 +15,7 @@ use rear_proto::{
 };
 
 use super::{Deletion, Folder, Folders, Sent};
-use crate::messages::{Context, Effect};
+use crate::messages::{Context, Effect, RoundId};
 
 /// How long a node waits for a response, for each node on the way.
 const HOP_TIMEOUT: Span = Span::secs(3);
@@ -37,10 +37,6 @@ const RETRY_SPACING: Span = REPEAT_TIMEOUT.divided(MAX_PASSED_ON / 2);
 const FIRST_RETRY_PAUSE: Span = Span::secs(2);
 /// When the owner gives up. A provider that has gone for good never confirms.
 const DELETION_TIMEOUT: Span = Span::secs(30 * 86_400);
-
-/// The number of a round: one node's part in one attempt at a deletion.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RoundId(u64);
 
 /// The rounds that are under way. None is stored, since the owner repeats what a restart interrupts.
 #[derive(Debug, Default)]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use kernel::{Digest, DomainKey, FlavourId, Key, NodeId, Time};
-use rear_proto::{library::FolderTerms, limits::MAX_WORDS};
+use kernel::{Digest, FlavourId, Key, Time};
+use rear_proto::limits::MAX_WORDS;
 use serde::{Deserialize, Serialize};
 
-use super::{Folder, Folders};
+use super::{Borrower, Folder, Folders, Lodger};
 use crate::messages::Context;
 
 /// A folder on this machine.
@@ -22,26 +22,6 @@ pub struct Kept {
     pub is_deleted: bool,
 }
 
-/// The customer that has sent a folder, or has proved that it has the same one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Borrower {
-    /// The same for all its contracts.
-    id: Key,
-    lodger: Lodger,
-    /// The digest of the secret with which it deletes the folder.
-    lock: Digest,
-    /// What this node returns to confirm that deletion.
-    receipts: BTreeSet<FlavourId>,
-}
-
-/// Whose folder it is, as far as this node's operator knows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Lodger {
-    Partner(DomainKey),
-    /// The node that has bought the contract, if that wasn't for a partner of this domain.
-    Node(NodeId),
-}
-
 impl Kept {
     /// The record of a borrower's folder outlasts its files, so that this node can still confirm a deletion.
     pub const fn has_files(&self) -> bool {
@@ -51,13 +31,6 @@ impl Kept {
     /// Returns whose folder it is; `None` for this node's own.
     pub fn lodger(&self) -> Option<Lodger> {
         Some(self.borrower.as_ref()?.lodger)
-    }
-}
-
-impl Borrower {
-    /// Describes a customer that has given these terms.
-    pub fn new(id: Key, lodger: Lodger, terms: FolderTerms) -> Self {
-        Self { id, lodger, lock: terms.lock, receipts: BTreeSet::from([terms.receipt]) }
     }
 }
 

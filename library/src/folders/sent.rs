@@ -42,7 +42,7 @@ impl Folders {
         self.sent.all.values()
     }
 
-    /// Returns the terms on which the provider of an offer may keep a folder that was [sent](super::FolderCommand::Send).
+    /// Returns the terms on which the provider of an offer may keep a folder that was [sent](crate::FolderCommand::Send).
     pub fn terms(&self, folder: &Folder, offer: FlavourId) -> Option<FolderTerms> {
         let (secret, _) = self.current(&folder.identity())?;
         Some(FolderTerms { lock: Digest::of(&secret.0), receipt: offer })

@@ -7,8 +7,8 @@ use rear_proto::{
     Request, Response, Signer, Table, library::FolderTerms, membership::Role, message::DeleteFolder, record::encrypted,
 };
 
-use super::{Borrower, Deletion, Folder, FolderCommand, Lodger, Sent};
-use crate::{Effect, Input, Manager};
+use super::{Borrower, Deletion, Folder, Lodger, Sent};
+use crate::{Effect, FolderCommand, Input, Manager};
 
 const NOW: Time = Time(1_000_000);
 const SECRET: Digest = Digest([7; 32]);

@@ -18,7 +18,6 @@ pub use self::{
     build::{Built, Interfaces, for_component, for_files, for_folder},
     names::{FileName, InvalidName},
 };
-use crate::Blob;
 
 /// The media type of image manifests, which artifacts use, too.
 pub const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -54,6 +53,15 @@ const FOLDER_PATH: &str = "io.tombolo.path";
 /// The annotations with the [`Attributes`] of such a file, as decimal numbers.
 const FOLDER_MODIFIED: &str = "io.tombolo.modified";
 const FOLDER_MODE: &str = "io.tombolo.mode";
+
+/// A complete blob, whose content has been checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Blob {
+    /// The SHA-256 of the content.
+    pub digest: Digest,
+    /// The number of bytes.
+    pub size: u64,
+}
 
 /// The kind of a manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

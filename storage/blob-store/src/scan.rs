@@ -1,4 +1,4 @@
-//! Finds the contents of a store's folder at the start, without reading blobs.
+//! Opens a store: finds the contents of its folder, without reading blobs.
 
 use std::{
     collections::BTreeMap,
@@ -6,24 +6,47 @@ use std::{
     io,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use kernel::Digest;
+use parking_lot::Mutex;
 
 use crate::{
-    StoreError, copy,
+    Limits, Store, StoreError, copy,
     error::During as _,
     folders::{COPY, Folders, PROGRESS, UPLOAD},
     state::{KnownBlob, State, Tree},
     upload,
 };
 
+/// Bytes in a piece of a copy: small enough to repeat after a failure, and large enough for a request and a sync each.
+const PIECE: u64 = 16 << 20;
+
 /// Blobs by the number of their file, which all hard links share.
 type ByInode = BTreeMap<u64, Digest>;
 
+impl Store {
+    /// Opens the store in `folder`, or creates it. Finds blobs, transfers and trees without reading their contents, and
+    /// removes files that a crash left incomplete.
+    ///
+    /// If the quota is smaller than the space in use, everything stays, but nothing new fits.
+    pub fn open(folder: impl AsRef<Path>, limits: Limits) -> Result<Self, StoreError> {
+        Self::open_with(folder.as_ref(), limits, PIECE)
+    }
+
+    /// Opens the store with another length of pieces, so that tests need few bytes.
+    pub(crate) fn open_with(folder: &Path, limits: Limits, piece: u64) -> Result<Self, StoreError> {
+        let folders = Folders::new(folder);
+        let Limits { bytes: limit, floor } = limits;
+        let state = State { limit, floor, disk: folders.blobs.clone(), ..read(&folders)? };
+        Ok(Self { folders: Arc::new(folders), state: Arc::new(Mutex::new(state)), piece, checking: Arc::default() })
+    }
+}
+
 /// Reads the folders, and creates missing ones. Removes files that mean nothing without the last run; ignores foreign
 /// files.
-pub(crate) fn read(folders: &Folders) -> Result<State, StoreError> {
+fn read(folders: &Folders) -> Result<State, StoreError> {
     for folder in [&folders.blobs, &folders.partial, &folders.files] {
         fs::create_dir_all(folder).during("create a folder of the library", folder)?;
     }

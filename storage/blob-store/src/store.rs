@@ -13,16 +13,13 @@ use kernel::{Digest, Time};
 use parking_lot::Mutex;
 
 use crate::{
-    StoreError,
+    Blob, StoreError,
     error::During as _,
     folders::{self, Folders},
-    scan,
     state::{KnownBlob, LastUse, State},
     unfinished::UploadId,
 };
 
-/// Bytes in a piece of a copy: small enough to repeat after a failure, and large enough for a request and a sync each.
-const PIECE: u64 = 16 << 20;
 /// Bytes that [`Store::add`] reads at once.
 const BLOCK: usize = 256 << 10;
 /// Enough to keep the hashing thread busy while the file is synced.
@@ -39,15 +36,6 @@ pub struct Limits {
     pub floor: u64,
 }
 
-/// A complete blob, whose content has been checked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Blob {
-    /// The SHA-256 of the content.
-    pub digest: Digest,
-    /// The number of bytes.
-    pub size: u64,
-}
-
 /// The blobs of one folder. Clones share it.
 #[derive(Clone)]
 pub struct Store {
@@ -60,22 +48,6 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store in `folder`, or creates it. Finds blobs, transfers and trees without reading their contents, and
-    /// removes files that a crash left incomplete.
-    ///
-    /// If the quota is smaller than the space in use, everything stays, but nothing new fits.
-    pub fn open(folder: impl AsRef<Path>, limits: Limits) -> Result<Self, StoreError> {
-        Self::open_with(folder.as_ref(), limits, PIECE)
-    }
-
-    /// Opens the store with another length of pieces, so that tests need few bytes.
-    pub(crate) fn open_with(folder: &Path, limits: Limits, piece: u64) -> Result<Self, StoreError> {
-        let folders = Folders::new(folder);
-        let Limits { bytes: limit, floor } = limits;
-        let state = State { limit, floor, disk: folders.blobs.clone(), ..scan::read(&folders)? };
-        Ok(Self { folders: Arc::new(folders), state: Arc::new(Mutex::new(state)), piece, checking: Arc::default() })
-    }
-
     /// Returns the size of a blob, or `None` if it isn't here.
     pub fn size(&self, digest: Digest) -> Option<u64> {
         self.find(&mut self.state.lock(), digest).map(|blob| blob.size)
