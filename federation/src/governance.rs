@@ -26,6 +26,9 @@ mod state;
 pub use absence::{ABSENCE_PERIOD, absent_member, replaced_name};
 pub use decision_log::{AddOutcome, DecisionLog};
 pub use error::GovernanceError;
-pub use membership::{FederationStatus, FormerMember, Member, Membership};
-pub use network::Network;
+pub use membership::{FederationStatus, FormerMember, Member, Membership, Network};
 pub use state::{ActingIssuer, EndedFederation, GRACE, GovernanceChanges, GovernanceState, State};
+
+/// Maximum number of networks of one federation. A limit is needed because the federation's status lists every network
+/// with its members.
+const MAX_NETWORKS: usize = 64;

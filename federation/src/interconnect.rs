@@ -30,10 +30,11 @@ use std::collections::BTreeMap;
 use kernel::{DomainKey, Time};
 use rear_proto::operator::{Federator, Zone, ZoneId};
 
-pub use certificates::{PresentedCertificate, RenewalProof};
 pub use changes::ContractLookup;
 pub(crate) use federation_zones::FederationShares;
-pub use http_partner::{GatewayReport, HttpMessage, HttpPartner, HttpRequest, Notification};
+pub use http_partner::{
+    GatewayReport, HttpMessage, HttpPartner, HttpRequest, Notification, PresentedCertificate, RenewalProof,
+};
 pub use obstacle::{CommandError, Obstacle, Side};
 pub use partner_link::{PartnerContact, PartnerLink, Phase, Role, StatementOutcome};
 pub use rear_proto::operator::CertificateFacts;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Ability, Component, DataRules, Deployment, Image, Intent, Service, Workload,
+    Ability, Component, DataRules, Deployment, Image, Intent, Workload,
     check::{Checked, check_image, wrong},
 };
 
@@ -86,8 +86,9 @@ impl Intent {
         }
         for component in &mut self.workloads {
             let removed = component.keep_stored_ports(&stored.workloads);
-            self.services.retain_mut(|Service { ports, workloads, .. }| {
-                if ports.is_empty() || !workloads.contains(&component.workload.name) {
+            self.services.retain_mut(|service| {
+                let ports = &mut service.ports;
+                if ports.is_empty() || !service.workloads.contains(&component.workload.name) {
                     return true;
                 }
                 ports.retain(|port| {

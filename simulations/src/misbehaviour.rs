@@ -18,11 +18,8 @@ use kernel::{Quantity, Resources, Span};
 use rear::offer::Offer;
 use rear_proto::Money;
 
-pub use self::{
-    byzantine::Byzantine,
-    costs::{Costs, IntentTime, NodeCosts},
-    watch::Watch,
-};
+pub use self::{byzantine::Byzantine, costs::IntentTime, watch::Watch};
+pub use crate::outcome::{Costs, NodeCosts};
 use crate::{
     plan::{NodeNo, NodePlan, Plan},
     scenario::{Misbehaviour, MisbehaviourKind, Scenario},

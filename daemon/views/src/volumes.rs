@@ -4,15 +4,11 @@ use std::collections::BTreeMap;
 
 use agent::Managers;
 use daemon_schema::{HostedVolume, LocalMount, Volume, VolumeMount, VolumeState};
-use federation::{Warning, WarningKind};
 use kernel::{Digest, Time};
 use orchestrator::{
     intent::split_name,
     volumes::{VolumeUse, VolumeView},
 };
-
-/// A volume that is this full gets a warning, which leaves time to resize it.
-const WARNING_PERCENT: u64 = 80;
 
 /// Returns the id of a volume in the API.
 pub fn id(view: &VolumeView) -> String {
@@ -96,38 +92,4 @@ pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
         }
     });
     rows.collect()
-}
-
-/// Returns a warning about the mounts of services that no longer run, whose files haven't come home.
-pub(crate) fn unfetched(managers: &Managers) -> Option<Warning> {
-    let mut views = managers.orchestrator.volumes();
-    views.retain(|view| view.state != VolumeUse::InUse && view.unfetched_path().is_some());
-    let first = &views.first()?.application;
-    let name = |view: &VolumeView| Some(format!("{} of {}", view.mounted_path()?, view.application));
-    let mut names: Vec<_> = views.iter().filter_map(name).collect();
-    names.dedup();
-    let text = format!("what containers wrote to {} is still at the provider", crate::warnings::listed(&names));
-    Some(Warning::new(WarningKind::Data, text, format!("run `tombolo volume fetch {first}`")))
-}
-
-/// Returns a warning about the fullest volume, if it is nearly full.
-pub(crate) fn warning(managers: &Managers) -> Option<Warning> {
-    let mut full = own(&managers.orchestrator.volumes());
-    full.retain(|volume| {
-        matches!(volume.state, VolumeState::InUse | VolumeState::Idle) && volume.used_percent() >= Some(WARNING_PERCENT)
-    });
-    // The volume of an image can't be resized, so its provider warns about it with another remedy.
-    full.retain(|volume| volume.size_bytes.is_some());
-    let fullest = full.iter().max_by_key(|volume| volume.used_percent())?;
-    let more = match full.len() {
-        1 => String::new(),
-        count => format!(", and a total of {count} volumes are nearly full (`tombolo volume list`)"),
-    };
-    let text = format!("the volume {} is {} % full{more}", fullest.name, fullest.used_percent()?);
-    let size = match fullest.size_bytes.max(fullest.used_bytes)?.div_ceil(1 << 20) * 2 {
-        mib @ ..1024 => format!("{mib}Mi"),
-        mib => format!("{}Gi", mib.div_ceil(1024)),
-    };
-    let remedy = format!("enlarge it with `tombolo volume resize {} {size}`", fullest.name);
-    Some(Warning::new(WarningKind::Data, text, remedy))
 }

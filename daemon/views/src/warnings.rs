@@ -1,10 +1,13 @@
 //! The problems of a node that its operator should solve, for `status`, the log, `doctor` and the metrics.
 
 use agent::Managers;
-use daemon_schema as schema;
+use daemon_schema::{self as schema, VolumeState};
 use federation::{Warning, WarningKind};
 use kernel::{IntentId, NodeId, Span, Time};
-use orchestrator::view::{DataRisk, Obstacle};
+use orchestrator::{
+    view::{DataRisk, Obstacle},
+    volumes::{VolumeUse, VolumeView},
+};
 use rear_proto::{Code, membership::Role, partner::PartnerState};
 
 /// Time after which a lost connection and an intent without capacity are problems.
@@ -13,6 +16,8 @@ const PATIENCE: Span = Span::secs(60);
 const SILENCE: Span = Span::secs(600);
 /// Time after which a job whose results nobody has fetched has probably been forgotten.
 const FORGOTTEN: Span = Span::secs(7 * 86_400);
+/// A volume that is this full gets a warning, which leaves time to resize it.
+const FULL_VOLUME_PERCENT: u64 = 80;
 /// Maximum number of names in one warning.
 const MAX_NAMES: usize = 3;
 
@@ -58,8 +63,8 @@ pub(crate) fn warnings_besides(
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
     let warnings = warnings
         .chain(crate::kept::warnings(managers, now))
-        .chain(crate::volumes::warning(managers))
-        .chain(crate::volumes::unfetched(managers))
+        .chain(full_volume(managers))
+        .chain(unfetched_mounts(managers))
         .chain(crate::ports::warning(managers));
     let warnings = warnings
         .chain(supernode(managers, now, is_incompatible))
@@ -258,6 +263,41 @@ fn silence(managers: &Managers, now: Time) -> Option<Warning> {
         text,
         format!("start the provider's machine; `tombolo intents show {}` shows which one it is", names[0]),
     ))
+}
+
+/// Returns a warning about the mounts of services that no longer run, whose files haven't come home.
+fn unfetched_mounts(managers: &Managers) -> Option<Warning> {
+    let mut views = managers.orchestrator.volumes();
+    views.retain(|view| view.state != VolumeUse::InUse && view.unfetched_path().is_some());
+    let first = &views.first()?.application;
+    let name = |view: &VolumeView| Some(format!("{} of {}", view.mounted_path()?, view.application));
+    let mut names: Vec<_> = views.iter().filter_map(name).collect();
+    names.dedup();
+    let text = format!("what containers wrote to {} is still at the provider", listed(&names));
+    Some(Warning::new(WarningKind::Data, text, format!("run `tombolo volume fetch {first}`")))
+}
+
+/// Returns a warning about the fullest volume, if it is nearly full.
+fn full_volume(managers: &Managers) -> Option<Warning> {
+    let mut full = crate::volumes::own(&managers.orchestrator.volumes());
+    full.retain(|volume| {
+        matches!(volume.state, VolumeState::InUse | VolumeState::Idle)
+            && volume.used_percent() >= Some(FULL_VOLUME_PERCENT)
+    });
+    // The volume of an image can't be resized, so its provider warns about it with another remedy.
+    full.retain(|volume| volume.size_bytes.is_some());
+    let fullest = full.iter().max_by_key(|volume| volume.used_percent())?;
+    let more = match full.len() {
+        1 => String::new(),
+        count => format!(", and a total of {count} volumes are nearly full (`tombolo volume list`)"),
+    };
+    let text = format!("the volume {} is {} % full{more}", fullest.name, fullest.used_percent()?);
+    let size = match fullest.size_bytes.max(fullest.used_bytes)?.div_ceil(1 << 20) * 2 {
+        mib @ ..1024 => format!("{mib}Mi"),
+        mib => format!("{}Gi", mib.div_ceil(1024)),
+    };
+    let remedy = format!("enlarge it with `tombolo volume resize {} {size}`", fullest.name);
+    Some(Warning::new(WarningKind::Data, text, remedy))
 }
 
 pub(crate) fn listed(names: &[String]) -> String {

@@ -3,7 +3,7 @@
 use kernel::{Digest, DomainKey, NodeId};
 use rear_proto::{Code, Refusal, governance::Outcome};
 
-use super::{ABSENCE_PERIOD, network::MAX_NETWORKS};
+use super::{ABSENCE_PERIOD, MAX_NETWORKS};
 
 /// Why a proposal, a vote or a decision is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,18 @@ use rear_proto::{
     limits::MAX_MEMBERS,
 };
 
-use super::{ABSENCE_PERIOD, GovernanceError, Network, absent_member};
+use super::{ABSENCE_PERIOD, GovernanceError, absent_member};
+
+/// A private set of host names that some members of a federation share.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Network {
+    /// Two networks have the same name only after concurrent decisions.
+    pub name: String,
+    /// Members of the federation; never empty.
+    pub members: BTreeSet<DomainKey>,
+    /// When its creation was decided.
+    pub created_at: Time,
+}
 
 /// Whether a federation is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

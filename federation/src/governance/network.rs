@@ -8,23 +8,8 @@ use rear_proto::{
     limits::partner_name,
 };
 
-use super::{GovernanceError, Membership};
+use super::{GovernanceError, MAX_NETWORKS, Membership, Network};
 use crate::interconnect::local_name;
-
-/// Maximum number of networks of one federation. A limit is needed because the federation's status lists every network
-/// with its members.
-pub(super) const MAX_NETWORKS: usize = 64;
-
-/// A private set of host names that some members of a federation share.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Network {
-    /// Two networks have the same name only after concurrent decisions.
-    pub name: String,
-    /// Members of the federation; never empty.
-    pub members: BTreeSet<DomainKey>,
-    /// When its creation was decided.
-    pub created_at: Time,
-}
 
 impl Membership {
     /// Returns the last part of the names that a member shares in networks: `alpha` in `trainer.alpha`.

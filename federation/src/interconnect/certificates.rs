@@ -8,7 +8,7 @@
 use kernel::{Span, Time};
 use rear_proto::operator::{CertificateFacts, Certificates};
 
-use super::HttpPartner;
+use super::{HttpPartner, PresentedCertificate, RenewalProof};
 
 /// Maximum number of replaced certificates that are still accepted.
 const MAX_PREVIOUS: usize = 4;
@@ -16,24 +16,6 @@ const MAX_PREVIOUS: usize = 4;
 const MAX_RETIRED: usize = 32;
 /// The earliest that the operator is warned before a certificate expires.
 const NOTICE: Span = Span::secs(14 * 86_400);
-
-/// A certificate whose key a peer has proven to have.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PresentedCertificate {
-    pub fingerprint: [u8; 32],
-    pub facts: CertificateFacts,
-    /// The certificate, and the other certificates that the peer has sent with it, in DER.
-    pub chain: Vec<Vec<u8>>,
-}
-
-/// The proof that a new certificate belongs to a partner.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RenewalProof {
-    /// The authority of the known certificate has issued the new one.
-    Authority,
-    /// The new certificate has the same key as the known one.
-    Key,
-}
 
 impl HttpPartner {
     /// Returns the chain against which renewals are checked; empty until the partner has presented it.

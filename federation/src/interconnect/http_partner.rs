@@ -10,13 +10,13 @@ use rear_proto::{
     Code, Epoch,
     limits::MAX_ZONES,
     operator::{
-        Certificates, Description, Federator, HttpPartnerState, Statement, ZoneId, ZoneInfo, ZoneRequestNumber,
-        ZoneResponse,
+        CertificateFacts, Certificates, Description, Federator, HttpPartnerState, Statement, ZoneId, ZoneInfo,
+        ZoneRequestNumber, ZoneResponse,
     },
 };
 use serde::{Deserialize, Serialize};
 
-use super::{CommandError, PresentedCertificate, RenewalProof};
+use super::CommandError;
 
 /// A partner that speaks HTTP instead of the protocol between nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +59,24 @@ impl From<HttpPartnerState> for HttpPartner {
     fn from(HttpPartnerState { address, fingerprint, id, certificates }: HttpPartnerState) -> Self {
         Self { certificates, ..Self::new(address, fingerprint, id, String::new()) }
     }
+}
+
+/// A certificate whose key a peer has proven to have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PresentedCertificate {
+    pub fingerprint: [u8; 32],
+    pub facts: CertificateFacts,
+    /// The certificate, and the other certificates that the peer has sent with it, in DER.
+    pub chain: Vec<Vec<u8>>,
+}
+
+/// The proof that a new certificate belongs to a partner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RenewalProof {
+    /// The authority of the known certificate has issued the new one.
+    Authority,
+    /// The new certificate has the same key as the known one.
+    Key,
 }
 
 /// The request of a platform that speaks HTTP to become a partner.

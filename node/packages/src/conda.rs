@@ -97,7 +97,7 @@ pub(crate) fn add_with_uv(
     prefix: &Path,
     arguments: &[String],
 ) -> Result<(PathBuf, PathBuf), Error> {
-    let mut tool = Installer::Uv.find().ok_or(Error::MissingTool(Installer::Uv))?;
+    let mut tool = Installer::Uv.find().ok_or(Error::MissingTool(Installer::Uv.advice()))?;
     tool.shows_progress = source.tool.shows_progress;
     let interpreter = uv::add_to_conda(&tool, source.folder(), target, prefix, arguments)?;
     Ok((interpreter, Path::new(&target.place).join("bin/python")))

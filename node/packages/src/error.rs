@@ -5,8 +5,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::tool::Installer;
-
 /// A message follows the name of the file that lists the packages, to which "it" refers.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -27,8 +25,9 @@ pub enum Error {
     OtherPython,
     #[error("the environment has pip packages, but no Python: add python to it")]
     NoPython,
-    #[error("{}", .0.advice())]
-    MissingTool(Installer),
+    /// With the advice on how to get the tool.
+    #[error("{0}")]
+    MissingTool(&'static str),
     /// The caller should show the output first. It is empty if the tool has written to the terminal itself.
     #[error("{tool} failed with the message above")]
     ToolFailed { tool: &'static str, output: String },

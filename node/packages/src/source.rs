@@ -169,7 +169,8 @@ impl Source {
         let shown = file.strip_prefix(".").unwrap_or(file).display().to_string();
         let refusal = |error| Error::Source { shown: shown.clone(), source: Box::new(error) };
         let format = Format::of(file).map_err(refusal)?;
-        let tool = format.installer().find().ok_or(Error::MissingTool(format.installer())).map_err(refusal)?;
+        let installer = format.installer();
+        let tool = installer.find().ok_or(Error::MissingTool(installer.advice())).map_err(refusal)?;
         // Only the folder is resolved, so that a linked file belongs to the project that links to it.
         let file = resolved(&file.with_file_name(""))?.join(file.file_name().unwrap_or_default());
         Ok(Self { file, folder: resolved(folder)?, shown, format, tool })

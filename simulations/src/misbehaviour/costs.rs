@@ -3,52 +3,11 @@
 use std::{collections::BTreeMap, fmt};
 
 use kernel::Span;
-use serde::Serialize;
 
-use crate::outcome::Violation;
+use crate::outcome::{Costs, Violation};
 
 /// An intent counts as delayed beyond this time; two runs differ by less through chance alone.
 const NOTICEABLE: Span = Span::secs(1);
-
-/// The costs of all misbehaviour in a run.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Costs {
-    /// The nodes that misbehaved.
-    pub nodes: Vec<NodeCosts>,
-    /// Intents of honest nodes that ran in the run without misbehaviour.
-    pub compared: u64,
-    /// Those of them that took over a second longer, or never ran.
-    pub delayed: u64,
-    /// The delayed ones that arrived in the second half of the run, when the misbehaviour was known.
-    pub delayed_late: u64,
-    /// The longest of these delays.
-    pub longest_delay: Span,
-    /// The longest delay that the scenario allows.
-    pub bound: Span,
-}
-
-/// The things that honest nodes kept for one misbehaving node, and their opinion of it. Counts are the highest at any one of them.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct NodeCosts {
-    /// Its name.
-    pub node: String,
-    /// Its kinds of misbehaviour.
-    pub kinds: Vec<&'static str>,
-    /// Its offers in an index.
-    pub offers: usize,
-    /// Its holds and unused contracts.
-    pub unused: usize,
-    /// The mean share of the honest nodes' processors that these took without a relay, from 0 to 1.
-    pub unused_share: f64,
-    /// Rows that name it, at the end.
-    pub rows: usize,
-    /// Its lowest rating, from 0 to 1; an unknown node has a half.
-    pub rating: Option<f64>,
-    /// The number of honest nodes that tried an offer of it last at some time.
-    pub tried_last_by: usize,
-}
 
 /// The times of an intent of an honest node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Tells a client what to prepare before it submits an intent: which of its images to import or pin, and for which processor to
 //! install packages.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use agent::Managers;
 use daemon_http::body::Json;
@@ -19,9 +19,6 @@ use crate::{
     answer::Answer,
     schema::{Architectures, LocalImages, LocalImagesBody, SubmitBody},
 };
-
-/// Enough for a busy engine to tag an image. A hanging one must not block a submission.
-const KEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Answer<LocalImages> {
     let LocalImagesBody { intent, replace, names, present, buildable, missing } = body;
@@ -82,14 +79,6 @@ async fn own_build(state: &State, name: &str, present: &BTreeMap<String, String>
         return None;
     }
     let build = LocalBuild { name: name.to_owned(), id };
-    keep(state, &build).await;
+    posted_intent::keep_build(state, &build).await;
     Some(build)
-}
-
-/// Protects a build from a rebuild until the node has stored the intent that needs it.
-pub(super) async fn keep(state: &State, build: &LocalBuild) {
-    if let Some(surroundings) = &state.0.surroundings {
-        let id = build.engine_id();
-        let _ = tokio::time::timeout(KEEP_TIMEOUT, surroundings.backends.for_pods().keep_image(&id)).await;
-    }
 }

@@ -6,7 +6,7 @@ use daemon_files::config::RUNTIME;
 use daemon_http::problem::Problem;
 use kernel::Digest;
 use orchestrator::{
-    intent::{DataRules, Image, Intent},
+    intent::{DataRules, Image, Intent, LocalBuild},
     job_providers::{asks_for_hosts, require_allowed_hosts},
     parse,
 };
@@ -19,6 +19,8 @@ use crate::{State, answer::of_cache, callers::ownership, labs::Labs};
 
 /// How long the container engine may take to name an image.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Enough for a busy engine to tag an image. A hanging one must not block a submission.
+const KEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Parses an intent, and finds its images and files in the library. In a document, `wasm` is the digest that `POST /v1/modules` has
 /// returned.
@@ -56,7 +58,7 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
         require_allowed_hosts(intent, &super::survey::take(state).await?);
     }
     for build in Vec::from_iter(intent.local_builds()) {
-        super::local_images::keep(state, &build).await;
+        keep_build(state, &build).await;
     }
     note_images(state, intent).await
 }
@@ -82,6 +84,14 @@ pub(crate) async fn note_images(state: &State, intent: &mut Intent) -> Result<()
         workload.images = image_ids(references).await.map(|ids| Digest::of(ids.join(" ").as_bytes()));
     }
     Ok(())
+}
+
+/// Protects a build from a rebuild until the node has stored the intent that needs it.
+pub(super) async fn keep_build(state: &State, build: &LocalBuild) {
+    if let Some(surroundings) = &state.0.surroundings {
+        let id = build.engine_id();
+        let _ = tokio::time::timeout(KEEP_TIMEOUT, surroundings.backends.for_pods().keep_image(&id)).await;
+    }
 }
 
 /// Returns the ids of images in this node's engine, if it has all of them.
