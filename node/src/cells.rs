@@ -13,7 +13,10 @@ use kernel::Time;
 
 use crate::terminal::{self, BAD, DIM, GOOD, UNSETTLED};
 
-pub(crate) use client::text::{Cell, count, full_name, listed, none, short_node_id, size};
+pub(crate) use client::{
+    names::short_node_id,
+    text::{Cell, count, full_name, listed, none, size},
+};
 
 /// Returns a number of bytes for a narrow column, in the form that options accept, such as `1.5Gi` or `300Mi`.
 pub(crate) fn short_size(bytes: u64) -> String {

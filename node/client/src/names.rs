@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use daemon::api::schema::names::END;
 use parking_lot::RwLock;
 
-use crate::text::escape_controls;
+use crate::text::{Cell, escape_controls};
 
 pub use daemon::api::schema::names::end_of;
 
@@ -35,6 +35,12 @@ fn with_names(text: &str, names: &BTreeMap<String, String>) -> String {
         name.map_or_else(|| word.to_owned(), |name| format!("{name}{}", &word[id.len()..]))
     };
     text.split(' ').map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the name of a node, or the last characters of its id if it has none.
+pub fn short_node_id(node: &(impl Cell + ?Sized)) -> String {
+    let id = node.cell();
+    of(&id).unwrap_or_else(|| end_of(&id))
 }
 
 #[cfg(test)]

@@ -10,8 +10,6 @@ use daemon::api::schema::{
 use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId};
 use serde_json::Value;
 
-use crate::names;
-
 /// Returns a number with its noun, in the singular or the plural.
 pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
@@ -146,12 +144,6 @@ pub fn size(bytes: u64) -> String {
         Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
         None => format!("{bytes} B"),
     }
-}
-
-/// Returns the name of a node, or the last characters of its id if it has none.
-pub fn short_node_id(node: &(impl Cell + ?Sized)) -> String {
-    let id = node.cell();
-    names::of(&id).unwrap_or_else(|| names::end_of(&id))
 }
 
 /// Returns the name for a suggested command. It includes the user, since the node's owner may have an intent of the same name.

@@ -8,8 +8,8 @@ use crate::{
     Store, StoreError, UploadId,
     error::During as _,
     folders::{Folders, PROGRESS},
+    pieces::Transfer,
     state::{LastUse, State, idle},
-    unfinished::Transfer,
 };
 
 /// How long an unused blob stays. A client that heard that the blob is here pushes its manifest within this time.

@@ -20,9 +20,8 @@ use crate::{
     Blob, Piece, Store, StoreError,
     error::During as _,
     folders::PROGRESS,
-    pieces::Pieces,
+    pieces::{Pieces, Stage, Transfer},
     state::{KnownCopy, LastUse},
-    unfinished::{Stage, Transfer},
 };
 
 /// One caller's part in the copy of a blob. All callers that copy the same blob share its pieces.

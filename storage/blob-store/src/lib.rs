@@ -10,8 +10,8 @@
 //! | subject | files |
 //! |---|---|
 //! | the store and its folder | `store.rs`, `state.rs`, `folders.rs`, `scan.rs` |
-//! | uploads | `upload.rs`, `prefix.rs` |
-//! | copying blobs in chunks | `copy.rs`, `pieces.rs`, `unfinished.rs` |
+//! | uploads | `upload.rs`, `unfinished.rs`, `prefix.rs` |
+//! | copying blobs in chunks | `copy.rs`, `pieces.rs` |
 //! | reading a blob during its copy | `arriving.rs` |
 //! | verifying changed files | `check.rs` |
 //! | removing unused blobs | `clean.rs`, `guests.rs` |

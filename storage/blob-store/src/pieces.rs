@@ -1,11 +1,15 @@
-//! Which pieces of a blob are here, and which ones somebody is fetching: the bookkeeping of a copy, without its file.
+//! Which pieces of a blob are here, and which ones somebody is fetching: the bookkeeping of a copy, without any I/O.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
+    path::PathBuf,
 };
 
-use crate::StoreError;
+use kernel::Digest;
+use parking_lot::{Mutex, RwLock};
+
+use crate::{Blob, StoreError, prefix::Prefix};
 
 /// Bytes that a copy lacks: a whole piece of the blob, or the rest of one that an earlier try began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -183,6 +187,30 @@ impl Pieces {
         let start = piece.saturating_mul(self.length).min(self.size);
         start..start.saturating_add(self.length).min(self.size)
     }
+}
+
+/// The shared state of a copy.
+pub(crate) struct Transfer {
+    pub(crate) blob: Blob,
+    pub(crate) path: PathBuf,
+    /// Locked for reading during each write, so that the end waits for them.
+    pub(crate) stage: RwLock<Stage>,
+    pub(crate) pieces: Mutex<Pieces>,
+    /// The hash of the received bytes up to the first gap. Locked before `pieces`.
+    pub(crate) prefix: Mutex<Prefix>,
+    /// Held while the progress is written to the disk, so that a newer note follows an older one.
+    pub(crate) saving: Mutex<()>,
+}
+
+/// How far a copy has got.
+pub(crate) enum Stage {
+    Running,
+    /// The blob is in the store.
+    Stored,
+    /// The content had this digest.
+    Refused(Digest),
+    /// The file was damaged.
+    Damaged,
 }
 
 #[cfg(test)]

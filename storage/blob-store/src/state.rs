@@ -10,11 +10,7 @@ use kernel::{Digest, Span, Time};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    StoreError, UploadId,
-    manifest::Attributes,
-    unfinished::{Transfer, Upload},
-};
+use crate::{StoreError, UploadId, manifest::Attributes, pieces::Transfer, unfinished::Upload};
 
 /// The time of the last use or progress. `None` stands for a time since the last cleaning, which replaces it by its
 /// own: reads and writes have no time.

@@ -1,11 +1,8 @@
-//! The state of copies and uploads that are under way. `copy.rs` and `upload.rs` change it.
+//! The id and the state of an upload that is under way. `upload.rs` changes it.
 
-use std::{fmt, path::PathBuf, str::FromStr};
+use std::{fmt, str::FromStr};
 
-use kernel::Digest;
-use parking_lot::{Mutex, RwLock};
-
-use crate::{Blob, pieces::Pieces, prefix::Prefix};
+use crate::prefix::Prefix;
 
 /// The id of an upload, printed as 32 hexadecimal digits. No two uploads have the same, also after a restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -47,27 +44,4 @@ pub(crate) struct Upload {
     pub(crate) prefix: Option<Prefix>,
     /// The length at the last sync.
     pub(crate) saved: u64,
-}
-
-/// The shared state of a copy.
-pub(crate) struct Transfer {
-    pub(crate) blob: Blob,
-    pub(crate) path: PathBuf,
-    /// Locked for reading during each write, so that the end waits for them.
-    pub(crate) stage: RwLock<Stage>,
-    pub(crate) pieces: Mutex<Pieces>,
-    /// The hash of the received bytes up to the first gap. Locked before `pieces`.
-    pub(crate) prefix: Mutex<Prefix>,
-    /// Held while the progress is written to the disk, so that a newer note follows an older one.
-    pub(crate) saving: Mutex<()>,
-}
-
-pub(crate) enum Stage {
-    Running,
-    /// The blob is in the store.
-    Stored,
-    /// The content had this digest.
-    Refused(Digest),
-    /// The file was damaged.
-    Damaged,
 }

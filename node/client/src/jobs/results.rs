@@ -23,7 +23,7 @@ use crate::{
         staging::Staging,
         versions::{is_provisional, move_to_earlier},
     },
-    text::short_node_id,
+    names::short_node_id,
 };
 
 /// Writes the results of one job.
