@@ -142,7 +142,7 @@ impl Net {
     }
 
     /// Sends a request from a node that needn't be one of the numbered ones.
-    pub fn send_as(&mut self, from: kernel::NodeId, to: u8, request: FederationRequest) -> Response {
+    pub fn send_as(&mut self, from: NodeId, to: u8, request: FederationRequest) -> Response {
         let ticket = self.ticket();
         self.input(to, Input::PeerRequest { ticket, from, request });
         self.replies.remove(&ticket).unwrap()
@@ -217,8 +217,11 @@ impl Net {
         }
     }
 
+    /// Returns 0 for a node without a number, which never runs.
     pub fn number(&self, node: NodeId) -> u8 {
-        (1..=u8::MAX).find(|n| id(*n) == node).unwrap()
+        static NUMBERS: std::sync::LazyLock<BTreeMap<NodeId, u8>> =
+            std::sync::LazyLock::new(|| (1..=u8::MAX).map(|n| (id(n), n)).collect());
+        NUMBERS.get(&node).copied().unwrap_or(0)
     }
 
     pub fn input(&mut self, n: u8, input: Input) {
