@@ -248,8 +248,10 @@ async fn old_files_of_a_backup_move_into_the_ledger() {
     assert_eq!(stored(Prefix::SOURCES), files["cluster-flavours.json"]);
     assert_eq!(stored(Prefix::LIQO), files["liqo-contracts.json"]);
     assert_eq!(stored(Prefix::FLUIDOS), json!([[signer.id(), files["fluidos.json"]]]));
-    let account = &files[&format!("accounts/{ALLOCATION}")]["account"];
-    assert_eq!(stored(Prefix::ACCOUNTS)[0][1]["account"], *account);
+    let mut account = files[&format!("accounts/{ALLOCATION}")]["account"].clone();
+    // No release has stored anything in this map.
+    assert_eq!(account.as_object_mut().unwrap().remove("extensions"), Some(json!({})));
+    assert_eq!(stored(Prefix::ACCOUNTS)[0][1]["account"], account);
     assert!(files.keys().all(|name| !data.path().join(name).exists()));
     assert!(recreate(&data, true).unwrap().warning(kernel::Time(STOPPED)).is_none());
 
