@@ -92,6 +92,8 @@ pub struct DataOptions {
     pub wants_sudo: bool,
     /// Whether it is a server that would wait for this provider instead of moving. Of a notice, it only needs its grace period.
     pub cannot_move: bool,
+    /// Whether its owner has received the end of the log of the run that it stopped last.
+    pub has_earlier_log: bool,
     /// Set if it depends on other workloads, or they depend on it.
     pub stop_order: Option<StopOrder>,
     /// Set by the provider if the owner's domain has a storage limit. It is never sent to other nodes.

@@ -310,7 +310,7 @@ fn notable_use_and_warnings_reach_the_owner() {
     let mut consumer = ManagerTest::consumer();
     consumer.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
     let report = consumer.request_input(message.request, message.version);
-    assert_eq!(consumer.effects_of(report)[..3], ["volumes Present", "used [1005]", "7 warnings"]);
+    assert_eq!(consumer.effects_of(report)[..3], ["volumes Present", "used [1005]", "9 warnings"]);
 }
 
 #[test]
@@ -427,8 +427,8 @@ fn each_undeploy_that_wants_the_log_gets_its_end_until_the_next_start() {
 }
 
 #[test]
-fn log_that_nobody_has_asked_for_at_the_stop_begins_the_next_run() {
-    for is_asked_for in [false, true] {
+fn log_that_the_owner_has_not_received_begins_the_next_run() {
+    for (is_asked_for, has_earlier_log) in [(false, false), (true, false), (true, true)] {
         let mut test = ManagerTest::provider_with(with_containers());
         test.effects_of_request(deploy_request(pod(None)));
         test.effects_of(status("web", Status::Running));
@@ -437,8 +437,9 @@ fn log_that_nobody_has_asked_for_at_the_stop_begins_the_next_run() {
         test.effects_of(Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] }));
         test.effects_of(gone_with(&["a"]));
 
-        test.restart().effects_of(deploy_with(HERE, pod(None), DataOptions::default()));
-        let expected = if is_asked_for { Vec::new() } else { vec![line(4)] };
+        let options = DataOptions { has_earlier_log, ..DataOptions::default() };
+        test.restart().effects_of(deploy_with(HERE, pod(None), options));
+        let expected = if has_earlier_log { Vec::new() } else { vec![line(4)] };
         assert_eq!(started(&test).map(|options| options.earlier_log), Some(expected));
     }
 }

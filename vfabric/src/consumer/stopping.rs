@@ -220,7 +220,6 @@ impl Consumer {
         }
 
         let workload = replica.workload.clone();
-        // Once the orchestrator has stopped waiting for the lines, the provider keeps them for the next start.
         let wants_log = replica.wants_log && !replica.reported;
         let undeploy = FabricRequest::Undeploy(Undeploy { workload, keep: replica.keep, wants_log })
             .versioned(replica.undeploy_version);

@@ -45,12 +45,16 @@ impl Provider {
         let was_stored = dormant.is_some();
         let mut running_since = None;
         let mut earlier_data = HostedData::default();
+        let mut stopped_workload = None;
         if let Some(dormant) = dormant {
             // Containers that have outlived a restart of this node keep their age.
             if dormant.may_run() {
                 running_since = dormant.record.since;
             }
             earlier_data = HostedData::restored(&dormant.record);
+            if dormant.record.keep() == Keep::Wanted {
+                stopped_workload = Some(dormant.record.workload);
+            }
         }
 
         let allocation = instance.allocation;
@@ -65,6 +69,10 @@ impl Provider {
         let notice = notice_period.map(|period| self.config.longest_grace(Some(period)));
 
         let Some(hosted) = self.hosted(&instance) else { return };
+        // A new version of the workload gets a new log.
+        if stopped_workload.is_some_and(|stopped| options.has_earlier_log || stopped != *hosted.workload) {
+            earlier_data.unread_log.clear();
+        }
         hosted.since = Some(running_since.unwrap_or(cx.now));
         hosted.data = HostedData { options, status: DataStatus::default(), ..earlier_data };
         let granted = hosted.data.within(room, budget);
@@ -136,19 +144,18 @@ impl Provider {
         }
     }
 
-    /// Keeps the end of the log of an instance that was stopped while its owner wasn't waiting for the lines, so that
-    /// the owner can read them when it returns.
+    /// Keeps the end of a stopped instance's log, so that its owner can read it when it returns. The response to an
+    /// Undeploy has these lines too, but it may never arrive.
     pub(crate) fn keep_unread_log(&mut self, instance: &Instance, lines: Vec<LogLine>) {
         let is_preempted = self.notices.contains_key(&instance.allocation);
-        let is_handed_over = self.hosted_allocations.get(&instance.allocation).is_none_or(|allocation| {
-            allocation.tenant().is_none() || allocation.stopped_logs.iter().any(|(name, _)| *name == instance.workload)
-        });
+        let is_for_customer =
+            self.hosted_allocations.get(&instance.allocation).is_some_and(|allocation| allocation.tenant().is_some());
         let Some(hosted) = self.hosted(instance) else { return };
         if hosted.stopping.is_none() || lines.is_empty() {
             return;
         }
         if hosted.keep < Keep::All {
-            if hosted.keep == Keep::Wanted && !is_handed_over && !hosted.log.is_closed() {
+            if hosted.keep == Keep::Wanted && is_for_customer && !hosted.log.is_closed() {
                 hosted.data.unread_log = Part::END.of(lines);
             }
             return;

@@ -26,7 +26,7 @@ pub(crate) struct HostedData {
     pub(crate) bytes: u64,
     /// The bytes of all images and library files that count towards the workload's storage budget.
     pub(crate) shared_bytes: u64,
-    /// The last log lines of a run that was stopped while the owner was away. They are kept until the next start has
+    /// The last log lines of a stopped run, which the owner may not have received. They are kept until the next start has
     /// handed them back to the runtime.
     pub(crate) unread_log: Vec<LogLine>,
 }

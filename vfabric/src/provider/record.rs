@@ -93,7 +93,9 @@ impl WorkloadRecord {
         if !has_data && !has_result {
             return None;
         }
-        Some(Self { is_stopped: keep != Keep::All, is_paused: keep == Keep::Wanted, ..self })
+        // An owner that has finished with the workload doesn't come back for an unread log.
+        let lines = if keep < Keep::Wanted && self.end.is_none() { Vec::new() } else { self.lines };
+        Some(Self { is_stopped: keep != Keep::All, is_paused: keep == Keep::Wanted, lines, ..self })
     }
 
     /// Returns how the workload ended, as seen after a restart of this node.

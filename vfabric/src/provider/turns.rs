@@ -24,7 +24,7 @@ impl Provider {
             return;
         }
 
-        let is_slot = match hosted.workload.purpose() {
+        let is_slot = match hosted.workload.purpose {
             Purpose::Worker { .. } => true,
             // Yielding refuses the next task. The customer can't tell a refused task from a lost one, so only a task
             // that may be repeated makes a slot.
@@ -67,7 +67,7 @@ impl Provider {
         };
 
         for (name, hosted) in &mut allocation.workloads {
-            let Purpose::Worker { key: Some(key) } = hosted.workload.purpose() else { continue };
+            let Purpose::Worker { key } = hosted.workload.purpose else { continue };
             let is_held = hosted.hold.is_some();
             if hosted.stopping.is_some() || is_held == must_hold {
                 continue;

@@ -167,3 +167,19 @@ fn a_changed_workload_begins_a_new_log() {
     hand_over(&mut harness, 0..1);
     assert!(kept_numbers(&harness).is_empty());
 }
+
+#[test]
+fn a_start_tells_the_provider_whether_the_log_of_the_stopped_run_has_arrived() {
+    for has_arrived in [false, true] {
+        let mut harness = at_engine(shop());
+        restart_after(&mut harness, 0..2);
+        control(&mut harness, UserCommand::Stop(Vec::new()));
+        if has_arrived {
+            hand_over(&mut harness, 0..1);
+        }
+        release(&mut harness, 1);
+        harness.restart();
+        control(&mut harness, UserCommand::Start(Vec::new()));
+        assert_eq!(options(&place(&mut harness, 1, 5)).has_earlier_log, has_arrived);
+    }
+}

@@ -28,6 +28,7 @@ use crate::{
     replica::{
         backoff::search_pause,
         list::Replicas,
+        log_history::LogHistories,
         placer::Placer,
         reasons::{DATA_GONE, EMPTY_START, Why},
         set::ReplicaSet,
@@ -140,7 +141,7 @@ impl Replica {
     }
 
     /// Returns the options with which the replica is deployed.
-    pub(in crate::replica) fn options(&self, intent: &Intent) -> DataOptions {
+    pub(in crate::replica) fn options(&self, intent: &Intent, logs: &LogHistories) -> DataOptions {
         let mut options = self.policy.data.options();
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
         options.allowance = options.allowance.saturating_add(self.course.unmounted_bytes);
@@ -148,6 +149,7 @@ impl Replica {
         options.burstable = self.course.burstable;
         options.cannot_move = self.course.cannot_move;
         options.application = intent.name.parse().ok();
+        options.has_earlier_log = logs.has_last_run(self);
         options.renews_images = self.renews_images;
         options.wants_sudo =
             intent.component(&self.component).is_some_and(|component| component.workload.is_plain_image());

@@ -22,6 +22,10 @@ impl ReplicaSet {
         let history = self.log_histories.of(replica);
         if !history.is_stopping(request) {
             history.latest_run = LatestRun::Stopping(request, run);
+            // This node may restart before the lines arrive.
+            if std::mem::take(&mut history.has_last_run) {
+                self.log_histories.unsaved.insert(replica.workload.name.clone());
+            }
         }
     }
 

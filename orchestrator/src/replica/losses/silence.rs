@@ -122,7 +122,7 @@ impl ReplicaSet {
         let deploy = ToVfabric::Deploy {
             request,
             on: place.on,
-            options: replica.options(&self.intent),
+            options: replica.options(&self.intent, &self.log_histories),
             workload: Box::new(replica.workload.clone()),
         };
         replica.state = State::Deployed { request, place, run };

@@ -196,7 +196,7 @@ impl ReplicaSet {
             request,
             on: place.on,
             workload,
-            options: replica.options(&self.intent),
+            options: replica.options(&self.intent, &self.log_histories),
         }));
 
         if let Some(data) = &mut replica.data

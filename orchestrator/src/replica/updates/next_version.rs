@@ -98,7 +98,7 @@ impl ReplicaSet {
                 && let State::Deployed { request, place, .. } = &replica.state
             {
                 let workload = Box::new(replica.workload.clone());
-                let options = replica.options(&self.intent);
+                let options = replica.options(&self.intent, &self.log_histories);
                 cx.emit(Effect::Vfabric(ToVfabric::Deploy { request: *request, on: place.on, workload, options }));
                 cx.changed = true;
             }
