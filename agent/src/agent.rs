@@ -100,7 +100,7 @@ impl Agent {
         self.deliver(now, started, &mut batch);
         self.announce_identity(now, Vec::new());
 
-        self.managers.link_data();
+        self.managers.share_data();
         let started = routed(route::rear, |out| self.managers.rear.start(now, starts, out));
         self.deliver(now, started, &mut batch);
         let started = routed(route::discovery, |out| self.managers.discovery.start(now, starts, out));
@@ -117,7 +117,7 @@ impl Agent {
         });
         self.deliver(now, reconciled, &mut batch);
 
-        self.managers.link_contract_ends(now);
+        self.managers.share_contract_ends(now);
         let started = routed(route::orchestrator, |out| self.managers.orchestrator.start(now, starts, out));
         self.deliver(now, started, &mut batch);
         self.with_networks(now, |networks, tables| networks.start(tables, starts));

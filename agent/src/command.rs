@@ -110,7 +110,7 @@ pub enum Command {
     Renew(ContractId),
     /// End a reservation, a contract or an allocation.
     Release([u8; 16]),
-    /// End a reservation, a contract or an allocation, and remove the data that this node keeps for the customer.
+    /// End a reservation, a contract or an allocation, and remove the data that this node keeps for the borrower.
     ReleaseWithData([u8; 16]),
     /// Make a token for a new node.
     Invite {

@@ -99,7 +99,7 @@ pub enum Event {
         contract: ContractId,
         /// Bytes towards the provider since the last report.
         up: u64,
-        /// Bytes towards the consumer since the last report.
+        /// Bytes towards the borrower since the last report.
         down: u64,
         /// The number of open streams.
         streams: u32,

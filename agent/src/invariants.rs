@@ -60,7 +60,7 @@ impl Grants {
     fn check_quotas(&mut self, managers: &Managers) -> Result<(), Violation> {
         let federation = &managers.federation;
         let mut all = BTreeMap::new();
-        for (partner, link) in federation.interconnect().links() {
+        for (partner, relationship) in federation.interconnect().relationships() {
             for (zone, _) in federation.interconnect().zones() {
                 let used = without_storage(
                     &federation.zones().taken(partner, zone),
@@ -71,8 +71,8 @@ impl Grants {
                 }
 
                 let before = self.used.get(&(*partner, zone.clone())).copied().unwrap_or(used);
-                if let Some(over) = new_excess(&link.quota(zone).limit, &before, &used) {
-                    let what = format!("partner {} in zone {zone}: {over}", link.name());
+                if let Some(over) = new_excess(&relationship.quota(zone).limit, &before, &used) {
+                    let what = format!("partner {} in zone {zone}: {over}", relationship.name());
                     return Err(Violation { number: 6, what });
                 }
                 all.insert((*partner, zone.clone()), used);

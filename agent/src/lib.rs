@@ -23,13 +23,13 @@
 //!
 //! | node | message | passes through | to |
 //! |---|---|---|---|
-//! | buyer | `ToRear::Acquire`: a replica needs capacity | `route::orchestrator` | `rear` |
-//! | buyer | `ToDiscovery::Discover`: no known offer fits | `route::rear` | `discovery` |
-//! | buyer | the request | `route::discovery`, `deliver` | the host, as [`Output::SendRequest`] |
+//! | borrower | `ToRear::Acquire`: a replica needs capacity | `route::orchestrator` | `rear` |
+//! | borrower | `ToDiscovery::Discover`: no known offer fits | `route::rear` | `discovery` |
+//! | borrower | the request | `route::discovery`, `deliver` | the host, as [`Output::SendRequest`] |
 //! | provider | [`Event::Request`] | `handle_request`, which has `federation` authorise it | `discovery` |
 //! | provider | `Response::Flavours` | `route::discovery`, `deliver` | the host, as [`Output::Reply`] |
-//! | buyer | [`Event::Response`] | `handle_response` | `discovery`, which stores the offers |
-//! | buyer | `ToRear::Discovered`: the search is over | `route::discovery` | `rear`, which ranks the offers |
+//! | borrower | [`Event::Response`] | `handle_response` | `discovery`, which stores the offers |
+//! | borrower | `ToRear::Discovered`: the search is over | `route::discovery` | `rear`, which ranks the offers |
 //!
 //! The operator's [`Command::Discover`] also starts such a search, through `command_input` in `agent/commands.rs`.
 //!
@@ -37,14 +37,14 @@
 //!
 //! | node | message | passes through | to |
 //! |---|---|---|---|
-//! | buyer | `ToContract::Start`: order the best offer | `route::rear` | `contract` |
-//! | buyer | the request | `route::contract`, `deliver` | the host, as [`Output::SendRequest`] |
+//! | borrower | `ToContract::Start`: order the best offer | `route::rear` | `contract` |
+//! | borrower | the request | `route::contract`, `deliver` | the host, as [`Output::SendRequest`] |
 //! | provider | [`Event::Request`] | `handle_request`, which has `federation` authorise it | `contract` |
 //! | provider | `ToRear::Reserve`: set the capacity aside | `route::contract` | `rear` |
 //! | provider | `ToContract::Granted` or `Denied` | `route::rear` | `contract`, which signs or refuses |
 //! | provider | `Response::Contract` or `Reserved` | `route::contract`, `deliver` | the host, as [`Output::Reply`] |
-//! | buyer | [`Event::Response`] | `handle_response` | `contract`, which verifies it |
-//! | buyer | `ToRear::Signed`, `Held` or `Refused` | `route::contract` | `rear` |
+//! | borrower | [`Event::Response`] | `handle_response` | `contract`, which verifies it |
+//! | borrower | `ToRear::Signed`, `Held` or `Refused` | `route::contract` | `rear` |
 //!
 //! The provider's response is a promise, so the host sends it only once the batch's rows are on disk. A supernode that
 //! relays the order first asks `discovery` where the order must go (`ToDiscovery::Resolve`). `route::discovery` returns

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kernel::{ClockCorrection, Manager as _, NodeId, Rng, Time, Wake};
-use manager_messages::Customer;
+use manager_messages::Borrower;
 use rear_proto::{RecordError, Table, local::NodeIdentity};
 
 use crate::{
@@ -103,16 +103,16 @@ impl Managers {
     }
 
     /// Gives REAR and Contract what each other's rows say about workloads' data. Call this before the two start.
-    pub(crate) fn link_data(&mut self) {
+    pub(crate) fn share_data(&mut self) {
         let Self { rear, contract, federation, .. } = self;
 
-        // Earlier versions stored sales without their customer and without the name of the customer's data.
+        // Earlier versions stored sales without their borrower and without the name of the borrower's data.
         rear.complete_sales(|buyer, contract_id| {
             let is_abroad = contract_id.is_some_and(|id| contract.is_abroad(&id));
-            let default_customer = if is_abroad { Customer::Foreign } else { Customer::Domain };
-            let customer = federation.customer_behind(&buyer, contract_id).unwrap_or(default_customer);
+            let default_borrower = if is_abroad { Borrower::Foreign } else { Borrower::Domain };
+            let borrower = federation.borrower_behind(&buyer, contract_id).unwrap_or(default_borrower);
             let data_name = contract_id.and_then(|id| contract.data_name(&id));
-            (customer, data_name)
+            (borrower, data_name)
         });
 
         rear.restore_places(|id| contract.remote_data(id));
@@ -123,7 +123,7 @@ impl Managers {
 
     /// Tells the orchestrator when its stored contracts end if their providers stay out of reach. Call this after
     /// Contract has started, and before the orchestrator does.
-    pub(crate) fn link_contract_ends(&mut self, now: Time) {
+    pub(crate) fn share_contract_ends(&mut self, now: Time) {
         let Self { orchestrator, contract, .. } = self;
         orchestrator.restore_contract_ends(|id| {
             let view = contract.contract(id)?;

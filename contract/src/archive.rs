@@ -233,7 +233,7 @@ fn ended_before<'a>(
             // then, this node needs the contract in order to tell that party of the end.
             let known_by = if end.untold { end.at + contract.away().unwrap_or_default() } else { end.at };
             if known_by < before {
-                let joined = record.link.map(|link| link.other);
+                let joined = record.pairing.map(|pairing| pairing.other);
                 ended.insert(id, Ended { start: contract.start, end: end.at, joined, rows: vec![row] });
             }
         }

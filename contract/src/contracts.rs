@@ -70,11 +70,11 @@ impl Contracts {
         self.by_id.values()
     }
 
-    /// Finds a live contract that this node sold to a customer. Relayed contracts do not count.
-    pub(crate) fn sold_to(&self, customer: &NodeId, id: &ContractId) -> Option<&ContractEntry> {
+    /// Finds a live contract that this node sold to a borrower. Relayed contracts do not count.
+    pub(crate) fn sold_to(&self, borrower: &NodeId, id: &ContractId) -> Option<&ContractEntry> {
         let entry = self.live(id)?;
-        let is_own_capacity = entry.record.side == Side::Provider && entry.record.link.is_none();
-        if is_own_capacity && entry.order.buyer == *customer { Some(entry) } else { None }
+        let is_own_capacity = entry.record.side == Side::Provider && entry.record.pairing.is_none();
+        if is_own_capacity && entry.order.buyer == *borrower { Some(entry) } else { None }
     }
 
     /// Removes a contract after a restart; the caller restarts it and adds it again.
@@ -139,12 +139,12 @@ impl Contracts {
     /// Both contracts then count as active again. A relay has to go by KEEPALIVEs, because it opens no peering itself.
     fn record_reconnect(&mut self, id: &ContractId) -> bool {
         let Some(entry) = self.get_mut(id) else { return false };
-        let Some(link) = entry.record.link else { return false };
+        let Some(pairing) = entry.record.pairing else { return false };
         if entry.active || !entry.record.was_active {
             return false;
         }
         entry.reconnected = true;
-        self.live(&link.other).is_some_and(|other| other.reconnected)
+        self.live(&pairing.other).is_some_and(|other| other.reconnected)
     }
 
     // -- over a restart ---------------------------------------------------------------------------------

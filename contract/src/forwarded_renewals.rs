@@ -57,12 +57,12 @@ impl ForwardedRenewals {
         renew: &Renew,
     ) -> Result<bool, Refusal> {
         let Some(entry) = contracts.get(front) else { return Ok(false) };
-        let Some(link) = entry.record.link else { return Ok(false) };
-        let Some(renewing) = self.0.get_mut(&link.other) else { return Ok(false) };
+        let Some(pairing) = entry.record.pairing else { return Ok(false) };
+        let Some(renewing) = self.0.get_mut(&pairing.other) else { return Ok(false) };
 
         // No timer watches a forwarded renewal, so give up an overdue one here, when the requester tries again.
         if renewing.lost <= cx.now {
-            self.fail(cx, &link.other, Code::Timeout.into());
+            self.fail(cx, &pairing.other, Code::Timeout.into());
             return Ok(false);
         }
         if renewing.request.digest() != renew.request.digest() {
@@ -84,8 +84,8 @@ impl ForwardedRenewals {
     ) -> Result<(), Refusal> {
         let request = renew.request.claimed().ok_or(Code::NotFound)?;
         let front = ContractId::from(request.contract);
-        let link = contracts.get(&front).and_then(|front| front.record.link).ok_or(Code::NotFound)?;
-        let back = contracts.live(&link.other).ok_or(Code::NotFound)?;
+        let pairing = contracts.get(&front).and_then(|front| front.record.pairing).ok_or(Code::NotFound)?;
+        let back = contracts.live(&pairing.other).ok_or(Code::NotFound)?;
         let deadline = renew.deadline.min(MAX_DEADLINE).minus(me.config.hop_margin);
         if deadline == Span::ZERO {
             return Err(too_late_to_forward());
@@ -96,17 +96,17 @@ impl ForwardedRenewals {
             n: back.next_renewal(),
             term: request.term,
             // Leave room for the relay's markup below the requester's ceiling.
-            ceiling: Rate { amount: link.margin.off(request.ceiling.amount), ..request.ceiling },
+            ceiling: Rate { amount: pairing.margin.off(request.ceiling.amount), ..request.ceiling },
         };
         let own = Signed::new(own, &me.signer);
         let next_hop = back.record.peer.clone();
         let request = Request::Renew(Renew { now: cx.now, deadline, request: own.clone() });
-        let inflight = agenda.send(cx, Purpose::Renew(link.other), next_hop, request, deadline, trace);
+        let inflight = agenda.send(cx, Purpose::Renew(pairing.other), next_hop, request, deadline, trace);
 
         let lost = cx.now + deadline + LOST_AFTER;
         let renewing =
             ForwardedRenewal { front, request: renew.request.clone(), own, inflight, lost, waiters: ticket.into() };
-        self.0.insert(link.other, renewing);
+        self.0.insert(pairing.other, renewing);
         Ok(())
     }
 
@@ -163,8 +163,8 @@ impl ForwardedRenewals {
                 return Err(Code::Unavailable.into());
             }
         };
-        let link = front.record.link.ok_or(Code::Unavailable)?;
-        let price = relay::price(back_renewal.price, link.margin, &requested.ceiling)?;
+        let pairing = front.record.pairing.ok_or(Code::Unavailable)?;
+        let price = relay::price(back_renewal.price, pairing.margin, &requested.ceiling)?;
 
         // Find the longest term with which the front contract still ends a margin before the back contract.
         let back_term = back_renewal.term;

@@ -113,13 +113,13 @@ impl Holds {
         Some(Row::drop(Table::Reservations, name.bytes()))
     }
 
-    /// At a relay: returns the open holds whose linked hold is no longer open.
+    /// At a relay: returns the open holds whose paired hold is no longer open.
     pub(crate) fn orphans(&self) -> Vec<OrderName> {
         let mut orphans = Vec::new();
         for (name, hold) in self.iter() {
             if hold.is_open()
-                && let Some(link) = hold.link
-                && !self.get(&link.other).is_some_and(HoldRecord::is_open)
+                && let Some(pairing) = hold.pairing
+                && !self.get(&pairing.other).is_some_and(HoldRecord::is_open)
             {
                 orphans.push(*name);
             }

@@ -249,8 +249,8 @@ impl Manager {
             ToContract::Freed { allocation } => {
                 self.seller.freed(cx, &self.me, &mut self.agenda, &self.releases, allocation)
             }
-            ToContract::LookUp { inquiry, contract, customer, trace } => {
-                self.look_up(cx, inquiry, contract, &customer, trace);
+            ToContract::LookUp { inquiry, contract, borrower, trace } => {
+                self.look_up(cx, inquiry, contract, &borrower, trace);
             }
             ToContract::Activated { contract } => self.activated(cx, contract),
             ToContract::DataAt { name, allocation } => {

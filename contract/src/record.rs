@@ -55,7 +55,7 @@ pub(crate) struct ContractRecord {
     /// Whether the other end of its channel is in another domain.
     pub(crate) abroad: bool,
     /// At a relay: the contract that this one is joined with.
-    pub(crate) link: Option<RelayLink<ContractId>>,
+    pub(crate) pairing: Option<RelayPairing<ContractId>>,
 }
 
 impl ContractRecord {
@@ -63,7 +63,7 @@ impl ContractRecord {
     pub(crate) const fn sold(contract: Signed<Contract>, buyer: NodeId, since: Time, abroad: bool) -> Self {
         let peer = Party { node: buyer, addresses: Vec::new() };
         let side = Side::Provider;
-        Self { contract, side, peer, since, renew: false, was_active: false, end: None, abroad, link: None }
+        Self { contract, side, peer, since, renew: false, was_active: false, end: None, abroad, pairing: None }
     }
 }
 
@@ -71,10 +71,10 @@ impl Record for ContractRecord {
     const VERSION: u16 = 2;
 }
 
-/// The link between the two contracts, or holds, of a relay: the one it sold, and the one it bought as backing.
+/// The pairing of the two contracts, or holds, of a relay: the one it sold, and the one it bought as backing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RelayLink<T> {
-    /// The linked contract or hold.
+pub(crate) struct RelayPairing<T> {
+    /// The paired contract or hold.
     pub(crate) other: T,
     /// The relay's markup on the price.
     pub(crate) margin: Margin,
@@ -123,7 +123,7 @@ pub(crate) struct HoldRecord {
     /// Whether the other end of the future channel is in another domain.
     pub(crate) abroad: bool,
     /// At a relay: the hold that this one is joined with.
-    pub(crate) link: Option<RelayLink<OrderName>>,
+    pub(crate) pairing: Option<RelayPairing<OrderName>>,
 }
 
 impl HoldRecord {

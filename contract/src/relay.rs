@@ -27,11 +27,11 @@ use rear_proto::{
 
 use crate::{
     contracts::ContractEntry,
-    record::{OrderName, RelayLink},
+    record::{OrderName, RelayPairing},
     waiters::Waiters,
 };
 
-/// At a relay: a sale's link to the order that this node has placed with the next hop.
+/// At a relay: a sale's pairing with the order that this node has placed with the next hop.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BackOrder {
     /// The key of the back order.
@@ -45,14 +45,14 @@ pub(crate) struct BackOrder {
 }
 
 impl BackOrder {
-    /// Returns the link to store with one of the relay's two holds or contracts.
-    pub(crate) const fn link<T>(&self, other: T) -> RelayLink<T> {
-        RelayLink { other, margin: self.margin, leaves: self.leaves }
+    /// Returns the pairing to store with one of the relay's two holds or contracts.
+    pub(crate) const fn pairing<T>(&self, other: T) -> RelayPairing<T> {
+        RelayPairing { other, margin: self.margin, leaves: self.leaves }
     }
 
-    /// Rebuilds the value from a stored link after a restart.
-    pub(crate) const fn restored<T>(back: Key, link: &RelayLink<T>, at_rear: bool) -> Self {
-        Self { back, margin: link.margin, leaves: link.leaves, at_rear }
+    /// Rebuilds the value from a stored pairing after a restart.
+    pub(crate) const fn restored<T>(back: Key, pairing: &RelayPairing<T>, at_rear: bool) -> Self {
+        Self { back, margin: pairing.margin, leaves: pairing.leaves, at_rear }
     }
 }
 

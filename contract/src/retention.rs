@@ -68,7 +68,7 @@ struct Unused {
 
 impl Unused {
     fn of(record: &ContractRecord, start: Time, ended: Time, renewals: u32) -> Self {
-        Self { ended, start, peer: record.peer.node, renewals, joined: record.link.map(|link| link.other) }
+        Self { ended, start, peer: record.peer.node, renewals, joined: record.pairing.map(|pairing| pairing.other) }
     }
 }
 

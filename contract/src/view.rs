@@ -21,8 +21,8 @@ pub enum Part {
 }
 
 impl Part {
-    const fn of(side: Side, linked: bool) -> Self {
-        if linked {
+    const fn of(side: Side, paired: bool) -> Self {
+        if paired {
             return Self::Forwarder;
         }
         match side {
@@ -195,7 +195,7 @@ impl From<&ContractEntry> for ContractView {
             ended: entry.record.end.map(|end| end.at.min(entry.ends())),
             backed_by: entry.backed_by,
             role: entry.record.side,
-            part: Part::of(entry.record.side, entry.record.link.is_some()),
+            part: Part::of(entry.record.side, entry.record.pairing.is_some()),
         }
     }
 }
@@ -221,7 +221,7 @@ impl ReservationView {
             price: reserved.price,
             purchase_within: left,
             state,
-            part: Part::of(hold.side, hold.link.is_some()),
+            part: Part::of(hold.side, hold.pairing.is_some()),
         })
     }
 }

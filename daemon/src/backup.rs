@@ -327,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_has_the_values_of_pods_and_the_accounts_of_customers() {
+    fn a_copy_has_the_values_of_pods_and_the_accounts_of_borrowers() {
         let dir = tempfile::tempdir().unwrap();
         let [from, to] = ["from", "to"].map(|name| DataDir::new(dir.path().join(name)));
         for folder in [from.bundles(), from.path().join("accounts")] {

@@ -41,7 +41,7 @@ pub(crate) struct Environment {
     pub(crate) library: Arc<dyn Library>,
 }
 
-/// Says in the configured offers which parts of customers' libraries, which ports and which hosts workloads can use on this node,
+/// Says in the configured offers which parts of borrowers' libraries, which ports and which hosts workloads can use on this node,
 /// and whether it starts workers.
 pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernetes>) {
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);

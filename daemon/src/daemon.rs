@@ -61,7 +61,7 @@ impl Daemon {
             let listener = listener.with_context(|| format!("cannot listen on {} for the local API", config.api))?;
             let starts = platform.run.number;
             let node = RunningNode::start(platform, &config).await?;
-            machine.buyers.connect(node.agent_handle.clone());
+            machine.borrowers.connect(node.agent_handle.clone());
             machine.metrics.connect(node.tunnels.clone());
             if let Some(provider) = node.cluster.clone() {
                 provider.liqo.iter().for_each(|liqo| node.tunnels.offer_liqo(Arc::clone(liqo)));

@@ -10,7 +10,7 @@
 //! | `machine.rs`, `storage.rs` | the platform of a real machine; its ledger and tables |
 //! | `node.rs` | a node without a machine: host, agent and executors on a given platform |
 //! | `executors.rs` | hands each output to its executor |
-//! | `workloads.rs`, `customers.rs` | pass workloads to their driver, and name their customers |
+//! | `workloads.rs`, `borrowers.rs` | pass workloads to their driver, and name their borrowers |
 //! | `outside_use.rs` | reports what the owner's other programs use |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
@@ -39,9 +39,9 @@
 pub mod archive;
 pub mod audit;
 pub mod backup;
+mod borrowers;
 pub mod cluster;
 pub mod containers;
-mod customers;
 mod daemon;
 mod executors;
 pub mod holdings;

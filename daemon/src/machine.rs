@@ -30,9 +30,9 @@ use wasm_driver::{Cache, CacheLimits, CompilerProcess, Wasm};
 
 use crate::{
     MIB,
+    borrowers::Borrowers,
     cluster::{self, Connected, take_template},
     containers::{self, EngineReports, Environment},
-    customers::Buyers,
     node::{Platform, transport_config},
     old_files::OldFiles,
     storage,
@@ -50,7 +50,7 @@ pub(crate) struct Machine {
     pub(crate) cache: Arc<Cache>,
     pub(crate) bundles: Arc<Bundles>,
     pub(crate) workload_library: WorkloadLibrary,
-    pub(crate) buyers: Buyers,
+    pub(crate) borrowers: Borrowers,
     pub(crate) metrics: Metrics,
     /// The GPUs that containers can have, if they run on this machine.
     pub(crate) gpus: Option<tokio::sync::watch::Receiver<Vec<rear_proto::gpu::Device>>>,
@@ -75,9 +75,9 @@ pub(crate) async fn open(
     let (events, reports) = mpsc::channel(DRIVER_QUEUE);
     let network = WorkloadNetwork::default();
     let workload_library = WorkloadLibrary::default();
-    let buyers = Buyers::default();
+    let borrowers = Borrowers::default();
     let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
-    let (cache, components) = open_components(data, config, &run.clock, events.clone(), &environment, &buyers)?;
+    let (cache, components) = open_components(data, config, &run.clock, events.clone(), &environment, &borrowers)?;
     let components = Arc::new(components);
     let containers::PodRuntime { driver: pods, cluster, gpus, engine } =
         containers::open(config, data, &signer, &run.clock, events, environment).await?;
@@ -111,7 +111,7 @@ pub(crate) async fn open(
         cache,
         bundles,
         workload_library,
-        buyers,
+        borrowers,
         metrics,
         gpus,
         engine,
@@ -151,7 +151,7 @@ fn open_components(
     clock: &Arc<Clock>,
     events: mpsc::Sender<driver::Event>,
     environment: &Environment,
-    buyers: &Buyers,
+    borrowers: &Borrowers,
 ) -> anyhow::Result<(Arc<Cache>, Wasm)> {
     let limits = CacheLimits {
         module_bytes: config.runtime.max_module_mib.saturating_mul(MIB),
@@ -164,7 +164,7 @@ fn open_components(
         clock: Some(Arc::new(move || clock.read().0)),
         network: Arc::clone(&environment.network),
         library: Arc::clone(&environment.library),
-        customers: Some(Arc::new(buyers.clone())),
+        borrowers: Some(Arc::new(borrowers.clone())),
         ..wasm_driver::Config::default()
     };
     let mut compiler = CompilerProcess::new([COMPILE_COMMAND], data.compiled());

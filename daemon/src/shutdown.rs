@@ -40,7 +40,7 @@ pub fn let_workloads_finish(agent: AgentHandle) -> BoxFuture<'static, ()> {
     })
 }
 
-/// Ends all contracts that this node has sold, and waits until their customers have their results and checkpoints.
+/// Ends all contracts that this node has sold, and waits until their borrowers have their results and checkpoints.
 pub async fn drain(agent: &AgentHandle) {
     while let Ok(CommandResponse::Rear(Draining { left: 1.., .. })) = agent.command(Command::Drain(true)).await {
         sleep(CHECK_INTERVAL).await;

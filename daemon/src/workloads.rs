@@ -133,7 +133,7 @@ impl WorkloadExecutor {
         }
     }
 
-    /// Starts an instance; `abroad` if the customer belongs to another domain.
+    /// Starts an instance; `abroad` if the borrower belongs to another domain.
     pub fn start(
         &mut self,
         instance: Instance,
@@ -230,7 +230,7 @@ impl WorkloadExecutor {
         }
     }
 
-    /// Restores the network of a guest's pod that has outlived the previous run of this node, until its customer returns.
+    /// Restores the network of a guest's pod that has outlived the previous run of this node, until its borrower returns.
     pub fn restore_network(&mut self, instance: Instance, workload: Deployment) {
         let within = workload.resources;
         if let Ok(pod) = pod::pod(&instance, workload, within, true, &self.policy, self.names.domain.clone()) {

@@ -82,7 +82,7 @@ async fn a_provider_of_the_released_version_starts() {
 }
 
 #[tokio::test]
-async fn a_consumer_of_the_released_version_starts() {
+async fn a_borrower_of_the_released_version_starts() {
     opens_whole("consumer", STOPPED).await;
 }
 

@@ -12,12 +12,12 @@
 //!
 //! **LIST_FLAVOURS** asks a node for offers. This crate performs both sides:
 //!
-//! 1. At the consumer, `discover` in `searches/start.rs` starts a search. In `searches/targets.rs`, `targets` chooses
+//! 1. At the borrower, `discover` in `searches/start.rs` starts a search. In `searches/targets.rs`, `targets` chooses
 //!    the nodes to query, and `send_list` sends the message to each of them.
 //! 2. At the receiver, `handle_list` in `manager/requests.rs` checks the sender, `visible_matches` in `answers.rs`
 //!    looks up the offers that the sender may see, and `respond` sends them. A supernode that knows too few offers
 //!    first passes the query on to its partners and catalogues, with `forward` in `searches/start.rs`.
-//! 3. Back at the consumer, `handle_response` in `searches/responses.rs` checks the offers and stores them, and
+//! 3. Back at the borrower, `handle_response` in `searches/responses.rs` checks the offers and stores them, and
 //!    `return_results` in `searches/results.rs` tells the caller that the search is over.
 //!
 //! **RESERVE_FLAVOUR** orders a part of an offer. The crate `contract` sends and answers it. This crate only takes

@@ -22,9 +22,9 @@ fn world_with(sp: Config, k: Config, sc: Config) -> Net {
     net.node(domain(3), Role::Catalogue, k);
     net.node(domain(1), Role::Supernode, sc);
     net.partners();
-    net.link(SP, P);
-    net.link(SP, K);
-    net.link(SC, K);
+    net.connect(SP, P);
+    net.connect(SP, K);
+    net.connect(SC, K);
     net.pass(SECOND);
     net.log.clear();
     net
@@ -194,7 +194,7 @@ fn signatures_are_renewed_once_per_half_lifetime() {
 fn an_offer_is_signed_once_for_several_catalogues() {
     let mut net = world();
     net.node(domain(3), Role::Catalogue, Config::default());
-    net.link(SP, 4);
+    net.connect(SP, 4);
     for id in 0..20 {
         own(&mut net, SP, id, 1);
     }
@@ -306,7 +306,7 @@ fn late_refresh_restores_an_expired_offer() {
         lapse.plus(Span::millis(500)),
         |packet| if packet.from == P { Delivery::Lose } else { Delivery::Arrive },
     );
-    net.restart_link(SP, P);
+    net.reconnect(SP, P);
     settle(&mut net);
     assert_eq!(changes(&listed(&mut net, SC)), [1]);
 }
@@ -349,8 +349,8 @@ fn nodes_without_a_supernode_find_offers_at_their_catalogue() {
         net.node(domain(1), role, Config::default());
     }
     // The two nodes are not connected to each other.
-    net.link(0, 1);
-    net.link(0, 2);
+    net.connect(0, 1);
+    net.connect(0, 2);
     own(&mut net, 1, 1, 1);
     settle(&mut net);
     net.discover(2, "cpu>=8");
@@ -358,8 +358,8 @@ fn nodes_without_a_supernode_find_offers_at_their_catalogue() {
     assert_eq!(net.view(2), [(net.nodes[0].id, id, 1)]);
 
     net.node(domain(1), Role::Supernode, Config::default());
-    net.link(3, 1);
-    net.link(3, 2);
+    net.connect(3, 1);
+    net.connect(3, 2);
     settle(&mut net);
     net.log.clear();
     own(&mut net, 1, 1, 2);
@@ -458,7 +458,7 @@ proptest! {
                 }
                 Event::Cut(inner) => {
                     net.delayed.clear();
-                    net.restart_link(SP, if inner { P } else { K });
+                    net.reconnect(SP, if inner { P } else { K });
                 }
             }
         }

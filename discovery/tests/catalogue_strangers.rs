@@ -251,7 +251,7 @@ fn reader_checks_signer_viewer_partner_and_time() {
     net.node(domain(3), Role::Supernode, Config::default());
     net.off.insert((domain(1), domain(3)));
     net.partners();
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::secs(1000));
     let now = net.now;
     let ago = |span: u64| Time(now.0 - span * 1000);

@@ -203,7 +203,7 @@ fn late_digest_does_not_replace_a_newer_one() {
 
 #[test]
 fn reconnect_invalidates_old_digests() {
-    let restarts: [fn(&mut Net); 3] = [|net| net.restart(SP), |net| net.restart(SC), |net| net.restart_link(SC, SP)];
+    let restarts: [fn(&mut Net); 3] = [|net| net.restart(SP), |net| net.restart(SC), |net| net.reconnect(SC, SP)];
     for restart in restarts {
         let mut net = world();
         offers(&mut net, 2, 1);
@@ -282,7 +282,7 @@ fn domain_with_too_many_offers_claims_that_any_may_exist() {
         let small = offer(&net.nodes[SP], id, 1, 1);
         net.own(SP, small);
     }
-    net.link(SC, SP);
+    net.connect(SC, SP);
     settle(&mut net);
     assert!(queries_first(&mut net, "cpu>=100"));
     net.handle(SP, Input::Manager(ToDiscovery::OwnGone(offer(&net.nodes[SP], 0, 1, 1).id)));
@@ -371,7 +371,7 @@ fn digest_numbers_do_not_reveal_other_receivers() {
         alone.node(domain(n), Role::Supernode, everything());
     }
     alone.partners();
-    alone.link(SC, SP);
+    alone.connect(SC, SP);
     offers(&mut alone, 4, 1);
     settle(&mut alone);
     for net in [&mut net, &mut alone] {
@@ -389,7 +389,7 @@ fn disabled_digests_are_neither_sent_nor_used() {
         net.node(domain(n), Role::Supernode, Config { digests: n == 1, ..everything() });
     }
     net.partners();
-    net.link(SC, SP);
+    net.connect(SC, SP);
     net.pass(HEARTBEAT.times(3));
     assert!(digests_sent(&net, SP, SC).is_empty());
     assert!(!digests_sent(&net, SC, SP).is_empty());

@@ -34,7 +34,7 @@ enum Op {
     Gone(u16),
     MemberGone(u16),
     Pass(u64),
-    Relink,
+    Reconnect,
     Rename,
 }
 
@@ -52,7 +52,7 @@ fn op() -> impl Strategy<Value = Op> {
         1 => (0..5u16).prop_map(Op::Gone),
         1 => (0..5u16).prop_map(Op::MemberGone),
         2 => select(vec![50u64, 150, 1_500, 9_000, 15_000]).prop_map(Op::Pass),
-        1 => Just(Op::Relink),
+        1 => Just(Op::Reconnect),
         1 => Just(Op::Rename),
     ]
 }
@@ -139,7 +139,7 @@ fn happen(net: &mut Net, op: &Op, changes: u64) {
         Op::Gone(id) => net.handle(SP, Input::Manager(ToDiscovery::OwnGone(offer(&net.nodes[SP], *id, 0, 0).id))),
         Op::MemberGone(id) => net.handle(P, Input::Manager(ToDiscovery::OwnGone(offer(&net.nodes[P], *id, 0, 0).id))),
         Op::Pass(millis) => net.pass(Span::millis(*millis)),
-        Op::Relink => net.restart_link(SP, P),
+        Op::Reconnect => net.reconnect(SP, P),
         Op::Rename => {
             let domain = Domain { key: domain(2), name: format!("beta-{changes}") };
             net.handle(SP, Input::Named { domain, addresses: Vec::new() });

@@ -47,7 +47,7 @@ fn invalid_offers_are_rejected_and_their_sender_is_rated() {
 fn node_can_not_withdraw_offers_of_others() {
     let mut net = pair();
     net.node(domain(1), Role::Node, Config::default());
-    net.link(0, 2);
+    net.connect(0, 2);
     own(&mut net, 1, 1);
     net.pass(SECOND);
     let name = Withdrawn { viewer: None, flavour: offer(&net.nodes[1], 1, 8, 1).id };
@@ -87,7 +87,7 @@ fn new_connection_accepts_any_feed_id() {
     let flavour = offer(&net.nodes[1], 1, 8, 1);
     net.send_request(1, 0, advertise(u64::MAX, 0, Vec::new(), false));
     assert_eq!(next(&net.send_request(1, 0, advertise(7, 0, vec![flavour.clone()], false))), 0);
-    net.restart_link(0, 1);
+    net.reconnect(0, 1);
     assert_eq!(next(&net.send_request(1, 0, advertise(7, 0, vec![flavour], false))), 1);
     assert_eq!(net.view(0), offers(&net, &[(1, 1)]));
 }
@@ -100,7 +100,7 @@ fn offers_per_node_are_limited() {
     for id in 0..50 {
         own(&mut net, id, 1);
     }
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::secs(30));
     assert_eq!(net.view(0).len(), 10);
 }

@@ -15,7 +15,7 @@ pub(super) fn pair() -> Net {
     let mut net = Net::new();
     net.node(domain(1), Role::Supernode, Config::default());
     net.node(domain(1), Role::Node, Config::default());
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(SECOND);
     net.log.clear();
     net
@@ -59,7 +59,7 @@ fn existing_offers_are_sent_on_connect() {
     net.node(domain(1), Role::Supernode, Config::default());
     net.node(domain(1), Role::Node, Config::default());
     own(&mut net, 1, 1);
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::ZERO);
     assert_eq!(net.view(0), offers(&net, &[(1, 1)]));
     assert_eq!(net.sent(1, 0), ["ADVERTISE"]);
@@ -71,8 +71,8 @@ fn plain_nodes_receive_no_feeds() {
     net.node(domain(1), Role::Supernode, Config::default());
     net.node(domain(1), Role::Node, Config::default());
     net.node(domain(1), Role::Node, Config::default());
-    net.link(0, 1);
-    net.link(1, 2);
+    net.connect(0, 1);
+    net.connect(1, 2);
     for n in 0..3 {
         let flavour = offer(&net.nodes[n], 1, 8, 1);
         net.own(n, flavour);
@@ -88,7 +88,7 @@ fn supernode_sends_only_its_own_offers_to_another() {
     own(&mut net, 1, 1);
     let flavour = offer(&net.nodes[0], 9, 8, 1);
     net.own(0, flavour.clone());
-    net.link(0, 2);
+    net.connect(0, 2);
     net.pass(SECOND);
     assert_eq!(net.view(2), [(net.nodes[0].id, flavour.id, 1)]);
 }
@@ -187,7 +187,7 @@ fn node_without_offers_sends_one_empty_snapshot() {
     let mut net = Net::new();
     net.node(domain(1), Role::Supernode, Config::default());
     net.node(domain(1), Role::Node, Config::default());
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::secs(3600));
     assert_eq!(net.sent(1, 0), ["ADVERTISE"]);
 }
@@ -218,7 +218,7 @@ fn late_snapshot_is_ignored() {
     net.node(domain(1), Role::Node, Config::default());
     own(&mut net, 1, 1);
     own(&mut net, 2, 1);
-    net.link(0, 1);
+    net.connect(0, 1);
     let mut first = true;
     net.pass_over(SECOND, |_| if std::mem::take(&mut first) { Delivery::Delay } else { Delivery::Arrive });
     gone(&mut net, 2);
@@ -246,7 +246,7 @@ fn permanent_gaps_cause_back_off_between_snapshots() {
     net.node(domain(1), Role::Supernode, Config::default());
     net.node(domain(1), Role::Node, Config::default());
     own(&mut net, 1, 1);
-    net.link(0, 1);
+    net.connect(0, 1);
     let mut requests = 0;
     let end = net.now + Span::secs(600);
     while let Some(asked) = net.answer_all(1, net.now.until(end), &Response::Taken(FeedAck { next: 77 })) {
@@ -315,7 +315,7 @@ fn large_snapshot_is_sent_in_parts() {
     for id in 0..700 {
         own(&mut net, id, 1);
     }
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::ZERO);
     assert_eq!(net.view(0).len(), 700);
     let sent = net.sent(1, 0);
@@ -325,7 +325,7 @@ fn large_snapshot_is_sent_in_parts() {
     for id in 100..700 {
         gone(&mut net, id);
     }
-    net.restart_link(0, 1);
+    net.reconnect(0, 1);
     net.pass(Span::ZERO);
     assert_eq!(net.view(0).len(), 100);
 }
@@ -342,7 +342,7 @@ fn large_offers_are_split_by_message_size() {
         }
         net.own(1, flavour);
     }
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::ZERO);
     // The simulated connection checks that each message fits its frame.
     assert_eq!(net.view(0).len(), 40);
@@ -357,7 +357,7 @@ fn change_during_a_snapshot_is_not_lost() {
     for id in 0..600 {
         own(&mut net, id, 1);
     }
-    net.link(0, 1);
+    net.connect(0, 1);
     // The first part arrives, and its response is delayed.
     net.wake_and_hold(1);
     for id in [3, 599] {
@@ -441,7 +441,7 @@ proptest! {
                 Event::Cut => {
                     // Messages in flight are lost with the connection.
                     net.delayed.clear();
-                    net.restart_link(0, 1);
+                    net.reconnect(0, 1);
                 }
                 Event::RestartSender => {
                     net.delayed.clear();

@@ -71,7 +71,7 @@ fn numbers(flavours: &[Flavour]) -> Vec<u8> {
 
 fn member_of_alpha(net: &mut Net) -> usize {
     let member = net.node(domain(1), Role::Node, Config::default());
-    net.link(member, SC);
+    net.connect(member, SC);
     member
 }
 

@@ -25,7 +25,7 @@ fn a_supernode_keeps_more_candidates_up_to_its_own_limit() {
     net.node(net::domain(1), Role::Supernode, config);
     net.node(net::domain(1), Role::Node, Config::default());
     (0..5).for_each(|id| own(&mut net, id, 1));
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::secs(30));
     assert_eq!(net.view(0).len(), 3);
 }
@@ -54,7 +54,7 @@ fn a_feed_carries_a_limited_number_of_offers() {
     net.node(net::domain(1), Role::Supernode, Config::default());
     net.node(net::domain(1), Role::Node, Config { feed_offers: 3, ..Config::default() });
     (0..5).for_each(|id| own(&mut net, id, 1));
-    net.link(0, 1);
+    net.connect(0, 1);
     net.pass(Span::secs(30));
     (5..9).for_each(|id| own(&mut net, id, 1));
     net.pass(Span::secs(30));

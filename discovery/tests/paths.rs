@@ -115,10 +115,10 @@ fn a_supernode_passes_on_orders_of_members_while_it_reaches_the_provider() {
     assert_eq!(world.resolve(FlavourId([2; 16]), MEMBER).unwrap_err().code(), Code::NotFound);
 }
 
-// -- at the consumer --------------------------------------------------------------------------------------
+// -- at the borrower --------------------------------------------------------------------------------------
 
 /// Returns a node that has got the provider's offer from its supernode, with this seller.
-fn consumer(seller: u8) -> World {
+fn borrower(seller: u8) -> World {
     let mut world = world();
     world.up_as(SUPERNODE, Role::Supernode, Realm::Own);
     world.receive_offers(SUPERNODE, vec![Flavour { provider: party(seller), ..offer(PROVIDER, 2, 4, 8) }]);
@@ -137,8 +137,8 @@ fn sellers(world: &mut World) -> Vec<u8> {
 }
 
 #[test]
-fn a_consumer_prefers_the_supernode_after_a_failure_until_the_provider_connects() {
-    let mut world = consumer(PROVIDER);
+fn a_borrower_prefers_the_supernode_after_a_failure_until_the_provider_connects() {
+    let mut world = borrower(PROVIDER);
     assert_eq!(sellers(&mut world), [PROVIDER, SUPERNODE]);
     tell(&mut world, PROVIDER, PathNews::Unreachable);
     assert_eq!(sellers(&mut world), [SUPERNODE, PROVIDER]);
@@ -148,7 +148,7 @@ fn a_consumer_prefers_the_supernode_after_a_failure_until_the_provider_connects(
 
 #[test]
 fn a_failure_is_forgotten_after_ten_minutes() {
-    let mut world = consumer(PROVIDER);
+    let mut world = borrower(PROVIDER);
     tell(&mut world, PROVIDER, PathNews::Unreachable);
     world.pass(Span::secs(600));
     world.receive_offers(SUPERNODE, vec![offer(PROVIDER, 2, 4, 8)]);
@@ -156,9 +156,9 @@ fn a_failure_is_forgotten_after_ten_minutes() {
 }
 
 #[test]
-fn a_consumer_prefers_a_provider_that_is_connected_without_nat_to_the_supernode() {
+fn a_borrower_prefers_a_provider_that_is_connected_without_nat_to_the_supernode() {
     for (from, expected) in [("198.51.100.2", &[SUPERNODE][..]), ("127.0.0.1", &[PROVIDER, SUPERNODE])] {
-        let mut world = consumer(SUPERNODE);
+        let mut world = borrower(SUPERNODE);
         assert_eq!(sellers(&mut world), [SUPERNODE]);
         tell(&mut world, PROVIDER, PathNews::Connected { from: address(from) });
         world.up(PROVIDER);
@@ -169,8 +169,8 @@ fn a_consumer_prefers_a_provider_that_is_connected_without_nat_to_the_supernode(
 }
 
 #[test]
-fn a_consumer_takes_a_hole_for_an_offer_that_it_knows_from_the_supernode() {
-    let mut world = consumer(SUPERNODE);
+fn a_borrower_takes_a_hole_for_an_offer_that_it_knows_from_the_supernode() {
+    let mut world = borrower(SUPERNODE);
     let connected = PathNews::Connected { from: address("198.51.100.2") };
     tell(&mut world, PROVIDER, connected.clone());
     tell(&mut world, PROVIDER, PathNews::Punched);
@@ -183,7 +183,7 @@ fn a_consumer_takes_a_hole_for_an_offer_that_it_knows_from_the_supernode() {
 
 #[test]
 fn a_disconnected_provider_counts_again_when_the_supernode_reports_it() {
-    let mut world = consumer(PROVIDER);
+    let mut world = borrower(PROVIDER);
     world.up(PROVIDER);
     world.handle(Input::Manager(ToDiscovery::EndpointDown { node: node(PROVIDER) }));
     assert!(sellers(&mut world).is_empty());

@@ -72,7 +72,7 @@ fn skipped_partners_are_queried_if_no_other_has_a_match() {
 fn member_sees_new_offers_of_skipped_partners() {
     let mut net = world();
     let member = net.node(domain(1), Role::Node, everything());
-    net.link(member, SC);
+    net.connect(member, SC);
     offers(&mut net, 4, 1);
     settle(&mut net);
     // Alpha's candidate of beta is outdated: beta's last digest ruled it out, but beta has grown since.
@@ -89,7 +89,7 @@ fn member_sees_new_offers_of_skipped_partners() {
 fn query_sent_after_all_does_not_count_as_saved() {
     let mut net = world();
     let member = net.node(domain(1), Role::Node, everything());
-    net.link(member, SC);
+    net.connect(member, SC);
     offers(&mut net, 4, 1);
     settle(&mut net);
     net.discover(member, "cpu>=8");
@@ -177,7 +177,7 @@ fn supernode_with_a_possible_match_is_queried() {
     let mut net = world();
     let second = net.node(domain(2), Role::Supernode, everything());
     net.partners();
-    net.link(SC, second);
+    net.connect(SC, second);
     net.own(second, offer(&net.nodes[second], 9, 8, 1));
     settle(&mut net);
     net.discover(SC, "cpu>=8");

@@ -28,8 +28,8 @@ fn world(selector: &str) -> Net {
     net.node(domain(2), Role::Node, Config::default());
     net.node(domain(1), Role::Supernode, wishing("beta", selector));
     net.partners();
-    net.link(SP, P);
-    net.link(SP, SC);
+    net.connect(SP, P);
+    net.connect(SP, SC);
     net.pass(SECOND);
     net.log.clear();
     net
@@ -83,7 +83,7 @@ fn later_subscriber_gets_a_snapshot_at_once() {
     let mut net = world("");
     own(&mut net, SP, 1, 8, 1);
     settle(&mut net);
-    net.restart_link(SP, SC);
+    net.reconnect(SP, SC);
     net.log.clear();
     net.pass(Span::ZERO);
     assert_eq!((net.sent(SC, SP), known(&net)), (vec!["SUBSCRIBE"], vec![1]));
@@ -118,7 +118,7 @@ fn rest_of_a_large_snapshot_follows() {
     for id in 0..700 {
         own(&mut net, SP, id, 8, 1);
     }
-    net.restart_link(SP, SC);
+    net.reconnect(SP, SC);
     settle(&mut net);
     assert_eq!(known(&net).len(), 700);
 }
@@ -147,7 +147,7 @@ fn subscriber_recovers_from_lost_messages() {
             let mut net = world("");
             own(&mut net, SP, 1, 8, 1);
             settle(&mut net);
-            net.restart_link(SP, SC);
+            net.reconnect(SP, SC);
             own(&mut net, SP, 1, 8, 2);
             own(&mut net, SP, 2, 8, 3);
             let mut count = 0;
@@ -248,7 +248,7 @@ fn subscription_renewed_too_late_expires() {
     // It requests a longer lifetime than the provider grants, and renews too late.
     net.node(domain(1), Role::Supernode, Config { subscribe_within: Span::secs(3 * 3600), ..wishing("beta", "") });
     net.partners();
-    net.link(SP, SC);
+    net.connect(SP, SC);
     own(&mut net, SP, 1, 8, 1);
     net.pass(Span::secs(3500));
     assert_eq!(known(&net), [1]);
@@ -317,9 +317,9 @@ fn by_catalogue() -> Net {
     net.node(domain(3), Role::Catalogue, Config::default());
     net.node(domain(1), Role::Supernode, wishing("catalogues", ""));
     net.partners();
-    net.link(0, 1);
-    net.link(0, 2);
-    net.link(3, 2);
+    net.connect(0, 1);
+    net.connect(0, 2);
+    net.connect(3, 2);
     net.pass(SECOND);
     net
 }

@@ -1,13 +1,13 @@
-//! Zones, and the links to partner domains: the shared zones, the requests to use them, and the grants.
+//! Zones, and the relationships with partner domains: the shared zones, the requests to use them, and the grants.
 //!
-//! A *zone* is a named group of a domain's nodes. A *link* is the state between this domain and one partner. The
-//! provider *shares* a zone. The consumer *registers* with the provider to get access, and then registers each zone
+//! A *zone* is a named group of a domain's nodes. A *relationship* is the state between this domain and one partner. The
+//! provider *shares* a zone. The borrower *registers* with the provider to get access, and then registers each zone
 //! that it wants. The provider answers with a *grant* or a refusal. Each domain can have both roles at once.
 //!
 //! ```text
 //!  provider: zone ──► shared ──┐                       ┌──► granted ──► used (contracts)
 //!                              ├── statements, both ───┤
-//!  consumer: registers ──► wants the zone              └──► refused, with the reason
+//!  borrower: registers ──► wants the zone              └──► refused, with the reason
 //! ```
 //! Each side sends everything that it shares and wants in one `Statement`, and the other side keeps the latest one. The
 //! two statements together define the state, so both sides agree again after any loss, repetition or restart, and no
@@ -23,7 +23,7 @@ mod changes;
 mod federation_zones;
 mod http_partner;
 mod obstacle;
-mod partner_link;
+mod relationship;
 
 use std::collections::BTreeMap;
 
@@ -36,8 +36,8 @@ pub use http_partner::{
     GatewayReport, HttpMessage, HttpPartner, HttpRequest, Notification, PresentedCertificate, RenewalProof,
 };
 pub use obstacle::{CommandError, Obstacle, Side};
-pub use partner_link::{PartnerContact, PartnerLink, Phase, Role, StatementOutcome};
 pub use rear_proto::operator::CertificateFacts;
+pub use relationship::{PartnerContact, Phase, Relationship, Role, StatementOutcome};
 
 /// Returns the local name of a partner, as configurations and commands use it: in lower case, and with hyphens instead
 /// of underscores.
@@ -45,14 +45,14 @@ pub fn local_name(written: &str) -> String {
     written.to_ascii_lowercase().replace('_', "-")
 }
 
-/// The domain's zones and its links to all partners.
+/// The domain's zones and its relationships with all partners.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Interconnect {
     /// This domain's description of itself, for partners.
     pub(super) federator: Option<Federator>,
     pub(super) zones: BTreeMap<ZoneId, Zone>,
-    pub(super) links: BTreeMap<DomainKey, PartnerLink>,
-    /// The lowest run number for a new link. It is higher than the run numbers of deleted links, because a partner may
+    pub(super) relationships: BTreeMap<DomainKey, Relationship>,
+    /// The lowest run number for a new relationship. It is higher than the run numbers of deleted relationships, because a partner may
     /// remember their statements.
     pub(super) next_run: u32,
 }
@@ -73,14 +73,14 @@ impl Interconnect {
         self.zones.get(id)
     }
 
-    /// Returns all partners with their links.
-    pub fn links(&self) -> impl Iterator<Item = (&DomainKey, &PartnerLink)> {
-        self.links.iter()
+    /// Returns all partners with their relationships.
+    pub fn relationships(&self) -> impl Iterator<Item = (&DomainKey, &Relationship)> {
+        self.relationships.iter()
     }
 
     /// Returns the partner with this local name.
     pub fn named(&self, name: &str) -> Option<DomainKey> {
-        self.links.iter().find(|(_, link)| link.name == name).map(|(partner, _)| *partner)
+        self.relationships.iter().find(|(_, relationship)| relationship.name == name).map(|(partner, _)| *partner)
     }
 
     /// Restores the domain's description.
@@ -93,19 +93,19 @@ impl Interconnect {
         self.zones.insert(zone.info.id.clone(), zone);
     }
 
-    /// Restores a partner link.
-    pub(crate) fn restore_link(&mut self, partner: DomainKey, link: PartnerLink) {
-        self.links.insert(partner, link);
+    /// Restores a relationship.
+    pub(crate) fn restore_relationship(&mut self, partner: DomainKey, relationship: Relationship) {
+        self.relationships.insert(partner, relationship);
     }
 
-    /// Returns the link to a partner.
-    pub fn link(&self, partner: &DomainKey) -> Option<&PartnerLink> {
-        self.links.get(partner)
+    /// Returns the relationship with a partner.
+    pub fn relationship(&self, partner: &DomainKey) -> Option<&Relationship> {
+        self.relationships.get(partner)
     }
 
     /// Returns whether a partner uses HTTP instead of the protocol between nodes.
     pub fn uses_http(&self, partner: &DomainKey) -> bool {
-        self.link(partner).is_some_and(|link| link.web().is_some())
+        self.relationship(partner).is_some_and(|relationship| relationship.web().is_some())
     }
 
     /// Returns the HTTP partner that a certificate identifies.
@@ -113,16 +113,16 @@ impl Interconnect {
         // Two partners can match, if the operator has given the former certificate of one partner to another. Prefer
         // the partner whose current certificate it is.
         let (partner, _) = self
-            .links
+            .relationships
             .iter()
-            .filter(|(_, link)| link.web().is_some_and(|web| web.accepts(fingerprint, now)))
-            .max_by_key(|(_, link)| link.web().is_some_and(|web| web.fingerprint == *fingerprint))?;
+            .filter(|(_, relationship)| relationship.web().is_some_and(|web| web.accepts(fingerprint, now)))
+            .max_by_key(|(_, relationship)| relationship.web().is_some_and(|web| web.fingerprint == *fingerprint))?;
         Some(*partner)
     }
 
     /// Returns the zones whose flavours a partner can see: those that are shared with the partner and registered by it.
     pub fn visible_to(&self, partner: &DomainKey) -> impl Iterator<Item = (&ZoneId, &Zone)> {
-        let link = self.links.get(partner);
-        self.zones.iter().filter(move |(id, _)| link.is_some_and(|link| link.is_visible(id)))
+        let relationship = self.relationships.get(partner);
+        self.zones.iter().filter(move |(id, _)| relationship.is_some_and(|relationship| relationship.is_visible(id)))
     }
 }

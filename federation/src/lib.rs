@@ -17,8 +17,8 @@
 //! | JOIN | a node joins with a token, or renews its certificate | `certify_node` in `manager/certificates.rs` |
 //! | ACCEPT | two domains become partners, usually with a token | `accept_domain` in `manager/partnerships.rs` |
 //! | PARTNERS | a supernode tells its domain about the partners | `handle_partners` in `manager/partners.rs` |
-//! | STATEMENT | partners share, request and grant zones | `handle_statement` in `zones/links.rs` |
-//! | KEEPING | a domain's supernodes replicate zones and partner links | `handle_keeping` in `replicas.rs` |
+//! | STATEMENT | partners share, request and grant zones | `handle_statement` in `zones/relationships.rs` |
+//! | KEEPING | a domain's supernodes replicate zones and relationships | `handle_keeping` in `replicas.rs` |
 //! | MINUTES | supernodes sync a federation's votes and decisions | `handle_sync` in `manager/federations.rs` |
 //!
 //! Other managers answer the requests that trade capacity, but this manager has a part in them:
@@ -62,8 +62,8 @@
 //! | `partners` | `Partners`, `Invitations`, [`PartnerRequests`] | partner records and the nodes of other domains; invitations; requests |
 //! | `reports` | `Reports` | the names of pools and partners, which supernodes report to the other members |
 //! | `federations` | `Federations` | governance messages and their sync (MINUTES); undecided admissions to pools |
-//! | `replicas` | `Replicas` | the zones and partner links of the domain's other supernodes (KEEPING) |
-//! | `zones` | [`Zones`], `Successions`, [`Receipts`] | zones, partner links, quotas and statements; replaced borrowers; receipts |
+//! | `replicas` | `Replicas` | the zones and relationships of the domain's other supernodes (KEEPING) |
+//! | `zones` | [`Zones`], `Successions`, [`Receipts`] | zones, relationships, quotas and statements; replaced borrowers; receipts |
 //! | `pools` | `Pools` | meetings with the members of pools, and the nodes to relay for |
 //!
 //! `zones` and `pools` read the earlier parts through `view.rs`. The rules that the parts apply are in modules of their
@@ -79,11 +79,11 @@
 //! | loans, which are invitations that include a shared zone | `manager/loans.rs`, `zones/loans.rs`, `zones/successions.rs` |
 //! | pools, whose members become partners by themselves | `pools.rs`, `manager/pools.rs` |
 //! | signed monthly sums | `receipt.rs`, `zones/receipts.rs` |
-//! | automatic registration of a lender's zones | `interconnect/borrowing.rs` |
+//! | automatic registration of a provider's zones | `interconnect/borrowing.rs` |
 //! | nodes of other domains | `partners/foreign_nodes.rs`, `manager/foreign_nodes.rs` |
 //! | the addresses revealed to other domains | `membership/addresses.rs` |
 //! | operator commands, and reasons to refuse them | `manager/commands.rs`, `zones/commands.rs`, `interconnect/changes.rs` |
-//! | state of the link to each partner | `interconnect/partner_link.rs` |
+//! | state of the relationship with each partner | `interconnect/relationship.rs` |
 //! | replication between supernodes (KEEPING), and take-over | `zones/replication.rs`, `replicas.rs` |
 //! | proposals and votes | `governance/state.rs` |
 //! | counting votes | `rear-proto/src/governance/tally.rs` |

@@ -145,7 +145,7 @@ impl Manager {
         &self.receipts
     }
 
-    /// Returns the domain's zones and partner links.
+    /// Returns the domain's zones and relationships.
     pub const fn interconnect(&self) -> &Interconnect {
         self.zones.interconnect()
     }

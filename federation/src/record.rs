@@ -1,4 +1,4 @@
-//! Stored rows: membership, domain description and secret, members, tokens, partners, zones, partner links, and
+//! Stored rows: membership, domain description and secret, members, tokens, partners, zones, relationships, and
 //! governance messages.
 
 use kernel::{Digest, DomainKey, FederationId, NodeId, Resources, Time};
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     governance::EndedFederation,
-    interconnect::{FederationShares, PartnerLink},
+    interconnect::{FederationShares, Relationship},
     quota_use::QuotaUse,
 };
 
@@ -58,8 +58,8 @@ pub(crate) const REPORTS: &[u8] = b"reports";
 pub(crate) const FEDERATOR: &[u8] = b"self";
 /// Prefix for the id of a zone.
 pub(crate) const ZONE: &[u8] = b"zone/";
-/// Prefix for the key of the partner that a link leads to.
-pub(crate) const PARTNER_LINK: &[u8] = b"edge/";
+/// Prefix for the key of a relationship's partner.
+pub(crate) const RELATIONSHIP: &[u8] = b"edge/";
 /// Prefix for the id of the allocation that an order asked for.
 pub(crate) const QUOTA_USE: &[u8] = b"stake/";
 /// Key of the zones that are shared with federations.
@@ -79,19 +79,19 @@ pub(crate) const FORGOTTEN: &[u8] = b"forgotten/";
 /// Prefix for the id of another supernode of the domain, whose zones are replicated here.
 pub(crate) const REPLICA: &[u8] = b"kept/";
 /// Prefix for the id of another supernode of the domain, followed by the key of a partner that it manages.
-pub(crate) const REPLICATED_LINK: &[u8] = b"keptdealing/";
+pub(crate) const REPLICATED_RELATIONSHIP: &[u8] = b"keptdealing/";
 /// Prefix for the id of a supernode that this node has replaced.
 pub(crate) const FENCE: &[u8] = b"fence/";
 
-/// The zones and partners that another supernode manages, without the partner links.
+/// The zones and partners that another supernode manages, without the relationships.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ReplicaRecord {
     pub(crate) state: ManagedState,
 }
 
-/// Another supernode's link to one partner.
+/// Another supernode's relationship with one partner.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct ReplicatedLinkRecord {
+pub(crate) struct ReplicatedRelationshipRecord {
     pub(crate) dealing: PartnerLinkState,
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct FenceRecord {}
 impl Record for ReplicaRecord {
     const VERSION: u16 = 2;
 }
-impl Record for ReplicatedLinkRecord {
+impl Record for ReplicatedRelationshipRecord {
     const VERSION: u16 = 2;
 }
 impl Record for FenceRecord {}
@@ -112,10 +112,14 @@ pub(crate) fn replica(supernode: &NodeId, record: Option<&ReplicaRecord>) -> Row
     interconnect(REPLICA, supernode.as_bytes(), record)
 }
 
-/// Creates or deletes the row of another supernode's partner link.
-pub(crate) fn replicated_link(supernode: &NodeId, partner: &DomainKey, link: Option<&PartnerLinkState>) -> Row {
-    let record = link.map(|link| ReplicatedLinkRecord { dealing: link.clone() });
-    interconnect(REPLICATED_LINK, &[supernode.0, partner.0].concat(), record.as_ref())
+/// Creates or deletes the row of another supernode's relationship.
+pub(crate) fn replicated_relationship(
+    supernode: &NodeId,
+    partner: &DomainKey,
+    relationship: Option<&PartnerLinkState>,
+) -> Row {
+    let record = relationship.map(|relationship| ReplicatedRelationshipRecord { dealing: relationship.clone() });
+    interconnect(REPLICATED_RELATIONSHIP, &[supernode.0, partner.0].concat(), record.as_ref())
 }
 
 /// Creates or deletes the row of a replaced supernode.
@@ -123,8 +127,8 @@ pub(crate) fn fence(supernode: &NodeId, record: Option<&FenceRecord>) -> Row {
     interconnect(FENCE, supernode.as_bytes(), record)
 }
 
-pub(crate) fn partner_link(partner: &DomainKey, link: Option<&PartnerLink>) -> Row {
-    interconnect(PARTNER_LINK, partner.as_bytes(), link)
+pub(crate) fn relationship(partner: &DomainKey, relationship: Option<&Relationship>) -> Row {
+    interconnect(RELATIONSHIP, partner.as_bytes(), relationship)
 }
 
 pub(crate) fn zone(id: &ZoneId, zone: Option<&Zone>) -> Row {
@@ -199,7 +203,7 @@ impl Record for FederatorRecord {
 impl Record for ZoneRecord {
     const VERSION: u16 = 2;
 }
-impl Record for PartnerLink {
+impl Record for Relationship {
     const VERSION: u16 = 4;
 }
 impl Record for QuotaUse {}
@@ -441,7 +445,7 @@ mod tests {
 
     #[test]
     fn stored_rows_keep_their_encoding() {
-        stay::<PartnerLink>(Table::Interconnect, include_str!("record/edges.v4.hex"));
+        stay::<Relationship>(Table::Interconnect, include_str!("record/edges.v4.hex"));
         stay::<QuotaUse>(Table::Interconnect, include_str!("record/stakes.v1.hex"));
         stay::<EndedFederation>(Table::Governance, include_str!("record/forgotten.v1.hex"));
     }

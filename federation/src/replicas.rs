@@ -1,7 +1,7 @@
 //! Replication between the domain's supernodes.
 //!
 //! Each partner is managed by one supernode, its *home*, which alone counts the partner's use of its quotas. The home
-//! sends its zones and partner links to the domain's other supernodes in KEEPING requests. They keep this *replica* in
+//! sends its zones and relationships to the domain's other supernodes in KEEPING requests. They keep this *replica* in
 //! order to show the zones, to refer partners to the home, and to take the home's place if it is removed from the
 //! domain.
 //!
@@ -28,10 +28,10 @@ use crate::{
     interconnect::Interconnect,
     membership::OwnDomain,
     messages::{Context, Effect, not_a_member},
-    record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord},
+    record::{self, FenceRecord, ReplicaRecord, ReplicatedRelationshipRecord},
 };
 
-/// The zones and partner links of the domain's other supernodes, as those supernodes have sent them.
+/// The zones and relationships of the domain's other supernodes, as those supernodes have sent them.
 #[derive(Debug, Default)]
 pub(crate) struct Replicas {
     by_supernode: BTreeMap<NodeId, Replica>,
@@ -39,17 +39,17 @@ pub(crate) struct Replicas {
     fences: BTreeMap<NodeId, BTreeSet<NodeId>>,
 }
 
-/// The zones and partner links of another supernode.
+/// The zones and relationships of another supernode.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     pub(crate) state: ManagedState,
-    pub(crate) links: BTreeMap<DomainKey, PartnerLinkState>,
+    pub(crate) relationships: BTreeMap<DomainKey, PartnerLinkState>,
 }
 
 impl Replicas {
     /// Returns whether a key of the table `interconnect` belongs to this part.
     pub(crate) fn has_key(key: &[u8]) -> bool {
-        [record::REPLICA, record::REPLICATED_LINK, record::FENCE].iter().any(|prefix| key.starts_with(prefix))
+        [record::REPLICA, record::REPLICATED_RELATIONSHIP, record::FENCE].iter().any(|prefix| key.starts_with(prefix))
     }
 
     pub(crate) fn contains(&self, supernode: &NodeId) -> bool {
@@ -74,12 +74,15 @@ impl Replicas {
         }
         let known = self.by_supernode.get(&from);
 
-        // A request only has the links to some partners, and requests can overtake each other. Keep the latest version
-        // of each link, whichever request it comes in.
-        let mut links = known.map(|known| known.links.clone()).unwrap_or_default();
-        for link in &state.dealings {
-            if links.get(&link.partner).is_none_or(|known| link_version(known) <= link_version(link)) {
-                links.insert(link.partner, link.clone());
+        // A request only has the relationships with some partners, and requests can overtake each other. Keep the latest version
+        // of each relationship, whichever request it comes in.
+        let mut relationships = known.map(|known| known.relationships.clone()).unwrap_or_default();
+        for relationship in &state.dealings {
+            if relationships
+                .get(&relationship.partner)
+                .is_none_or(|known| relationship_version(known) <= relationship_version(relationship))
+            {
+                relationships.insert(relationship.partner, relationship.clone());
             }
         }
 
@@ -87,23 +90,23 @@ impl Replicas {
             Some(known) if known.state.number > state.number => known.state.clone(),
             Some(_) | None => state,
         };
-        // The links are stored in rows of their own.
+        // The relationships are stored in rows of their own.
         state.dealings.clear();
-        links.retain(|partner, _| state.partners.contains(partner));
+        relationships.retain(|partner, _| state.partners.contains(partner));
 
-        for (partner, link) in &links {
-            let known_link = known.and_then(|known| known.links.get(partner));
-            if known_link != Some(link) {
-                cx.emit(Effect::Keep(record::replicated_link(&from, partner, Some(link))));
+        for (partner, relationship) in &relationships {
+            let known_relationship = known.and_then(|known| known.relationships.get(partner));
+            if known_relationship != Some(relationship) {
+                cx.emit(Effect::Keep(record::replicated_relationship(&from, partner, Some(relationship))));
             }
         }
         if let Some(known) = known {
-            for partner in known.links.keys().filter(|partner| !links.contains_key(*partner)) {
-                cx.emit(Effect::Keep(record::replicated_link(&from, partner, None)));
+            for partner in known.relationships.keys().filter(|partner| !relationships.contains_key(*partner)) {
+                cx.emit(Effect::Keep(record::replicated_relationship(&from, partner, None)));
             }
         }
         cx.emit(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: state.clone() }))));
-        self.by_supernode.insert(from, Replica { state, links });
+        self.by_supernode.insert(from, Replica { state, relationships });
         Ok(())
     }
 
@@ -120,15 +123,15 @@ impl Replicas {
 
             for zone in &replica.state.zones {
                 let mut viewers: BTreeMap<DomainKey, ZoneTerms> = BTreeMap::new();
-                for link in replica.links.values() {
-                    let Some(limit) = granted_limit(link, &zone.info.id) else { continue };
+                for relationship in replica.relationships.values() {
+                    let Some(limit) = granted_limit(relationship, &zone.info.id) else { continue };
                     // Only the managing supernode knows how much of a guarantee is used, and it checks each order.
                     let terms = ZoneTerms {
                         supernode: Some(supernode.clone()),
                         left: limit,
                         guaranteed_left: Resources::default(),
                     };
-                    viewers.insert(link.partner, terms);
+                    viewers.insert(relationship.partner, terms);
                 }
                 if !viewers.is_empty() {
                     open.push(OpenZone {
@@ -164,7 +167,7 @@ impl Replicas {
         interconnect: &Interconnect,
         partner: &DomainKey,
     ) -> Result<(), Refusal> {
-        let is_managed_here = interconnect.link(partner).is_some();
+        let is_managed_here = interconnect.relationship(partner).is_some();
         if !is_managed_here && let Some(supernode) = self.supernode_of(own_domain, partner) {
             let text = format!("another supernode manages this partner: run the command on {supernode}");
             return Err(Refusal::new(Code::Unavailable, text));
@@ -179,9 +182,9 @@ impl Replicas {
             .flat_map(|(supernode, replica)| replica.state.zones.iter().map(|zone| (*supernode, zone)))
     }
 
-    /// Returns the partner links that other supernodes manage.
-    pub(crate) fn links(&self, own_domain: &OwnDomain) -> impl Iterator<Item = &PartnerLinkState> {
-        self.valid(own_domain).flat_map(|(_, replica)| replica.links.values())
+    /// Returns the relationships that other supernodes manage.
+    pub(crate) fn relationships(&self, own_domain: &OwnDomain) -> impl Iterator<Item = &PartnerLinkState> {
+        self.valid(own_domain).flat_map(|(_, replica)| replica.relationships.values())
     }
 
     /// Returns the replicas of the supernodes that were not removed.
@@ -213,8 +216,8 @@ impl Replicas {
 
         let replica = self.by_supernode.remove(&supernode).ok_or(Code::NotFound)?;
         cx.emit(Effect::Keep(record::replica(&supernode, None)));
-        for partner in replica.links.keys() {
-            cx.emit(Effect::Keep(record::replicated_link(&supernode, partner, None)));
+        for partner in replica.relationships.keys() {
+            cx.emit(Effect::Keep(record::replicated_relationship(&supernode, partner, None)));
         }
         cx.emit(Effect::Keep(record::fence(&supernode, Some(&FenceRecord {}))));
         self.fences.insert(supernode, BTreeSet::new());
@@ -259,13 +262,14 @@ impl Replicas {
         let table = rear_proto::Table::Interconnect;
         if let Some(node) = key.strip_prefix(record::REPLICA) {
             let ReplicaRecord { state } = rear_proto::record::decode(table, value)?;
-            self.by_supernode.insert(NodeId(record::key32(table, node)?), Replica { state, links: BTreeMap::new() });
-        } else if let Some(key) = key.strip_prefix(record::REPLICATED_LINK) {
-            let ReplicatedLinkRecord { dealing: link } = rear_proto::record::decode(table, value)?;
+            self.by_supernode
+                .insert(NodeId(record::key32(table, node)?), Replica { state, relationships: BTreeMap::new() });
+        } else if let Some(key) = key.strip_prefix(record::REPLICATED_RELATIONSHIP) {
+            let ReplicatedRelationshipRecord { dealing: relationship } = rear_proto::record::decode(table, value)?;
             // Rows are restored in the order of their keys, so the row of the supernode comes first.
             let supernode = NodeId(record::key32(table, key.get(..32).unwrap_or_default())?);
             if let Some(replica) = self.by_supernode.get_mut(&supernode) {
-                replica.links.insert(link.partner, link);
+                replica.relationships.insert(relationship.partner, relationship);
             }
         } else if let Some(node) = key.strip_prefix(record::FENCE) {
             self.fences.insert(NodeId(record::key32(table, node)?), BTreeSet::new());
@@ -276,22 +280,22 @@ impl Replicas {
     }
 }
 
-/// Returns the key that orders the versions of a partner link: the number of this domain's statement, the number of the
+/// Returns the key that orders the versions of a relationship: the number of this domain's statement, the number of the
 /// partner's statement, and how often the certificates of an HTTP partner have changed.
-fn link_version(link: &PartnerLinkState) -> (Epoch, Option<Epoch>, Option<u64>) {
-    let their_number = link.theirs.as_ref().map(|theirs| theirs.number);
-    let certificate_changes = link.web.as_ref().map(|web| web.certificates.changes);
-    (link.ours.number, their_number, certificate_changes)
+fn relationship_version(relationship: &PartnerLinkState) -> (Epoch, Option<Epoch>, Option<u64>) {
+    let their_number = relationship.theirs.as_ref().map(|theirs| theirs.number);
+    let certificate_changes = relationship.web.as_ref().map(|web| web.certificates.changes);
+    (relationship.ours.number, their_number, certificate_changes)
 }
 
 /// Returns a partner's limit in a zone, if the partner may use the zone: this domain shares it, the partner wants it,
 /// and that request has been granted.
-fn granted_limit(link: &PartnerLinkState, zone: &ZoneId) -> Option<Resources> {
-    let is_shared = link.ours.shares.contains_key(zone);
-    let is_wanted = link.theirs.as_ref().is_some_and(|theirs| theirs.wants.contains_key(zone));
+fn granted_limit(relationship: &PartnerLinkState, zone: &ZoneId) -> Option<Resources> {
+    let is_shared = relationship.ours.shares.contains_key(zone);
+    let is_wanted = relationship.theirs.as_ref().is_some_and(|theirs| theirs.wants.contains_key(zone));
     if !is_shared || !is_wanted {
         return None;
     }
-    let Some(ZoneResponse::Granted { grant, .. }) = link.ours.grants.get(zone) else { return None };
+    let Some(ZoneResponse::Granted { grant, .. }) = relationship.ours.grants.get(zone) else { return None };
     Some(grant.quota.limit)
 }

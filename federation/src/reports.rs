@@ -29,7 +29,7 @@ pub(crate) struct Reports {
     own: Option<Box<PoolReport>>,
     /// Limits how often a changed report is sent.
     pub(crate) rounds: RoundLimit,
-    /// The latest report of each supernode. They can differ, because each manages its own partner links.
+    /// The latest report of each supernode. They can differ, because each manages its own relationships.
     received: Vec<(NodeId, DomainNames)>,
 }
 
@@ -95,7 +95,7 @@ impl Reports {
             all.former.extend(names.former.iter().cloned());
             all.is_partial |= names.is_partial;
         }
-        // Only the supernode that manages a partner link knows of a loan that has outlasted the pool.
+        // Only the supernode that manages a relationship knows of a loan that has outlasted the pool.
         for (_, names) in &reports {
             all.former.retain(|name| names.former.contains(name) || !names.others.contains(name));
         }

@@ -1,8 +1,8 @@
-//! The zones and partner links that this supernode manages.
+//! The zones and relationships that this supernode manages.
 //!
 //! Each partner is managed by one of the domain's supernodes, which is called the partner's *home*. The rules of
 //! sharing and registering are in `interconnect`. This part stores each change, delivers it to the partner, and tells
-//! the other managers. Every change of a link ends in `Zones::link_changed`.
+//! the other managers. Every change of a relationship ends in `Zones::relationship_changed`.
 
 mod commands;
 mod federation_shares;
@@ -10,10 +10,10 @@ mod guarantees;
 mod http_certificates;
 mod http_partners;
 mod introductions;
-mod links;
 mod loans;
 mod quotas;
 mod receipts;
+mod relationships;
 mod replication;
 mod sharing;
 mod successions;
@@ -32,16 +32,16 @@ use crate::{
 };
 
 pub(crate) use commands::{DONE, NextStep, OwnContracts};
-use links::StatementDelivery;
 pub use receipts::Receipts;
 pub(crate) use receipts::{Offer, Task};
+use relationships::StatementDelivery;
 use replication::Replication;
 pub(crate) use successions::Successions;
 pub use terms::{is_loan_name, loan_zone};
 pub(crate) use waiting::AwaitedEvent;
 use waiting::WaitingOperator;
 
-/// The zones and partner links that this supernode manages, with the use of quotas and pending messages.
+/// The zones and relationships that this supernode manages, with the use of quotas and pending messages.
 #[derive(Debug)]
 pub struct Zones {
     config: Arc<Config>,

@@ -3,7 +3,7 @@
 use crate::{
     common::{Net, id, key},
     federations::{at, domain, founded, partners, propose, row, statute, vote},
-    partner_links::{quota, share, zone, zone_id},
+    relationships::{quota, share, zone, zone_id},
 };
 use federation::{Config, commands::OperatorCommand};
 use kernel::{FederationId, Span};
@@ -31,7 +31,7 @@ fn run(net: &mut Net, node: u8, command: OperatorCommand) {
 
 /// Returns the quota with which a domain has registered alpha's zone.
 fn granted(net: &Net, number: usize) -> Option<Quota> {
-    net.link(at(number), "alpha").granted(&zone_id(1)).map(|grant| grant.quota.clone())
+    net.relationship(at(number), "alpha").granted(&zone_id(1)).map(|grant| grant.quota.clone())
 }
 
 fn admit_gamma(net: &mut Net, federation: FederationId) {
@@ -50,7 +50,7 @@ fn members_have_the_zone_for_as_long_as_they_are_members() {
     assert_eq!(granted(&net, 2), Some(quota(2, 0)));
     propose(&mut net, 1, Some(federation), Change::RemoveMember { member: key("beta"), at_once: false });
     assert_eq!([granted(&net, 1), granted(&net, 2)], [None, Some(quota(2, 0))]);
-    assert_eq!(net.link(at(1), "alpha").offered().count(), 0);
+    assert_eq!(net.relationship(at(1), "alpha").offered().count(), 0);
     run(&mut net, at(0), OperatorCommand::UnshareFromFederation { zone: zone_id(1), federation });
     assert_eq!(granted(&net, 2), None);
     net.done(at(0), OperatorCommand::DeleteZone(zone_id(1)));

@@ -82,10 +82,10 @@ fn news_is_repeated_with_growing_pauses_until_the_partner_has_it() {
 #[test]
 fn no_command_waits_for_a_partner_that_is_only_planned() {
     let mut net = planned();
-    let OperatorCommand::CreateZone(zone) = crate::partner_links::zone(1) else { unreachable!() };
+    let OperatorCommand::CreateZone(zone) = crate::relationships::zone(1) else { unreachable!() };
     net.done(1, OperatorCommand::CreateZone(Zone { nodes: Nodes::Listed([id(1)].into()), ..zone }));
     let before = net.now;
-    assert!(net.operate(1, crate::partner_links::share(1, "platform", None)).is_ok());
+    assert!(net.operate(1, crate::relationships::share(1, "platform", None)).is_ok());
     assert_eq!(net.now, before);
 }
 
@@ -123,7 +123,8 @@ fn a_renewal_reaches_the_supernode_that_takes_over_but_the_api_key_does_not() {
         net.input(2, Input::Gateway { ticket: Ticket(u64::MAX), partner: PLATFORM, report });
         net.advance(Span::secs(5));
     }
-    let web = |net: &Net, n| net.nodes[&n].manager.interconnect().link(&PLATFORM).unwrap().web().unwrap().clone();
+    let web =
+        |net: &Net, n| net.nodes[&n].manager.interconnect().relationship(&PLATFORM).unwrap().web().unwrap().clone();
     let before = web(&net, 2);
     net.restart(1);
     net.remove(1, 2).unwrap();
@@ -228,7 +229,10 @@ fn the_planned_description_survives_a_restart() {
     let expected = description.clone();
     net.done(1, OperatorCommand::SetPlannedDescription { partner, description });
     net.restart(1);
-    assert_eq!(net.nodes[&1].manager.interconnect().link(&PLATFORM).unwrap().planned_description(), Some(&*expected));
+    assert_eq!(
+        net.nodes[&1].manager.interconnect().relationship(&PLATFORM).unwrap().planned_description(),
+        Some(&*expected)
+    );
 }
 
 #[test]
@@ -242,7 +246,7 @@ fn a_request_cannot_claim_the_id_of_a_fellow_member_of_a_federation() {
     partners(&mut net, 1, 2);
     net.advance(Span::secs(2));
     founded(&mut net, 3, statute(Policy::All));
-    assert!(net.nodes[&1].manager.interconnect().link(&key("gamma")).is_none());
+    assert!(net.nodes[&1].manager.interconnect().relationship(&key("gamma")).is_none());
     let name = "stranger".to_owned();
     let address = "https://192.0.2.1".to_owned();
     let id = key("gamma").to_string();

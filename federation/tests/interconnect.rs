@@ -1,4 +1,4 @@
-//! Zones and partner links: the conditions of each command, and two sides that always reach the same state.
+//! Zones and relationships: the conditions of each command, and two sides that always reach the same state.
 
 use std::{
     cell::RefCell,
@@ -87,7 +87,7 @@ impl Two {
 
     /// Returns one side's statement, if the other has not received it.
     fn pending(&self, n: usize) -> Option<Statement> {
-        self.sides[n].link(&KEYS[1 - n])?.pending_statement().cloned()
+        self.sides[n].relationship(&KEYS[1 - n])?.pending_statement().cloned()
     }
 
     fn deliver(&mut self, to: usize, statement: Statement, acknowledged: bool) {
@@ -100,11 +100,11 @@ impl Two {
             grant(zone)
         };
         let is_used = |zone: &ZoneId| !used.contracts(&KEYS[from], Side::Theirs, zone).is_empty();
-        if let Ok(link) = self.sides[to].link_mut(&KEYS[from]) {
-            link.apply_statement(statement, decide, is_used);
+        if let Ok(relationship) = self.sides[to].relationship_mut(&KEYS[from]) {
+            relationship.apply_statement(statement, decide, is_used);
         }
-        if acknowledged && let Ok(link) = self.sides[from].link_mut(&KEYS[to]) {
-            link.acknowledged(number);
+        if acknowledged && let Ok(relationship) = self.sides[from].relationship_mut(&KEYS[to]) {
+            relationship.acknowledged(number);
         }
     }
 
@@ -114,8 +114,8 @@ impl Two {
             for n in [0, 1] {
                 let used = &self.running[n];
                 let is_used = |zone: &ZoneId| !used.contracts(&KEYS[1 - n], Side::Theirs, zone).is_empty();
-                if let Ok(link) = self.sides[n].link_mut(&KEYS[1 - n]) {
-                    link.answer_requests(grant, is_used);
+                if let Ok(relationship) = self.sides[n].relationship_mut(&KEYS[1 - n]) {
+                    relationship.answer_requests(grant, is_used);
                 }
                 if let Some(statement) = self.pending(n) {
                     self.deliver(1 - n, statement, true);
@@ -127,11 +127,11 @@ impl Two {
     }
 
     fn federation(&self, n: usize, role: Role) -> Phase {
-        self.sides[n].link(&KEYS[1 - n]).unwrap().federation(role)
+        self.sides[n].relationship(&KEYS[1 - n]).unwrap().federation(role)
     }
 
     fn registration(&self, n: usize, role: Role, zone: usize) -> Phase {
-        self.sides[n].link(&KEYS[1 - n]).unwrap().registration(role, &zone_id(zone))
+        self.sides[n].relationship(&KEYS[1 - n]).unwrap().registration(role, &zone_id(zone))
     }
 
     /// Alpha has registered zone 1 of beta.
@@ -145,7 +145,7 @@ impl Two {
         let request = two.request();
         two.sides[0].register_zone(&zone_id(1), &KEYS[1], request).unwrap();
         two.exchange_all();
-        assert_eq!(two.registration(0, Role::Consumer, 1), Phase::Registered);
+        assert_eq!(two.registration(0, Role::Borrower, 1), Phase::Registered);
         two
     }
 
@@ -180,25 +180,25 @@ fn zone_is_visible_once_shared_and_registered() {
     assert_eq!(seen(&two), 0);
     two.sides[1].share(&zone_id(1), &KEYS[0]).unwrap();
     two.exchange_all();
-    // While the link is only planned, alpha knows the shared zone, but may not use it.
-    assert_eq!((seen(&two), two.federation(0, Role::Consumer)), (0, Phase::Planned));
+    // While the relationship is only planned, alpha knows the shared zone, but may not use it.
+    assert_eq!((seen(&two), two.federation(0, Role::Borrower)), (0, Phase::Planned));
     let request = two.request();
     assert!(
         text_of(two.sides[0].register_zone(&zone_id(1), &KEYS[1], request))
             .contains("has no access to the zones of beta")
     );
     two.sides[0].register(&KEYS[1], request).unwrap();
-    assert_eq!(two.federation(0, Role::Consumer), Phase::Registering);
+    assert_eq!(two.federation(0, Role::Borrower), Phase::Registering);
     two.exchange_all();
-    assert_eq!(two.federation(0, Role::Consumer), Phase::Registered);
+    assert_eq!(two.federation(0, Role::Borrower), Phase::Registered);
     assert_eq!(two.federation(1, Role::Provider), Phase::Registered);
-    assert_eq!(two.federation(1, Role::Consumer), Phase::Planned, "the other direction is independent");
+    assert_eq!(two.federation(1, Role::Borrower), Phase::Planned, "the other direction is independent");
     let request = two.request();
     two.sides[0].register_zone(&zone_id(1), &KEYS[1], request).unwrap();
-    assert_eq!((two.registration(0, Role::Consumer, 1), seen(&two)), (Phase::Registering, 0));
+    assert_eq!((two.registration(0, Role::Borrower, 1), seen(&two)), (Phase::Registering, 0));
     two.exchange_all();
-    assert_eq!((two.registration(0, Role::Consumer, 1), seen(&two)), (Phase::Registered, 1));
-    assert_eq!(two.sides[0].link(&KEYS[1]).unwrap().granted(&zone_id(1)), Some(&grant(&zone_id(1)).unwrap()));
+    assert_eq!((two.registration(0, Role::Borrower, 1), seen(&two)), (Phase::Registered, 1));
+    assert_eq!(two.sides[0].relationship(&KEYS[1]).unwrap().granted(&zone_id(1)), Some(&grant(&zone_id(1)).unwrap()));
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn refused_commands_list_all_obstacles() {
     let all = names(obstacles(beta.delete(&KEYS[0], &running[1])));
     assert_eq!(all, [contract, registered, "alpha is registered with this domain"], "a shared zone is in nobody's way");
     assert_eq!(names(obstacles(beta.undescribe())), ["alpha is a partner"]);
-    // On the consumer's side.
+    // On the borrower's side.
     let alpha = &mut two.sides[0];
     let contract = "a workload is running in zone zone-0001 of beta under contract 03030303030303030303030303030303";
     let registered = "zone zone-0001 of beta is registered here";
@@ -277,7 +277,7 @@ fn redundant_commands_are_refused_with_a_reason() {
 fn returned_zone_ends_with_its_last_contract() {
     let mut two = Two::using();
     two.sides[0].deregister_zone(&zone_id(1), &KEYS[1], &Running::default()).unwrap();
-    // A contract that the consumer does not know any more.
+    // A contract that the borrower does not know any more.
     two.running[1].0.borrow_mut().insert((Side::Theirs, zone_id(1)), vec![ContractId([4; 16])]);
     two.exchange_all();
     assert_eq!(two.registration(1, Role::Provider, 1), Phase::Deregistering);
@@ -294,7 +294,7 @@ fn description_reaches_every_partner() {
     let mut two = Two::new();
     two.sides[0].describe(federator("alpha", "310"));
     two.exchange_all();
-    let mcc = two.sides[1].link(&KEYS[0]).unwrap().federator().unwrap().mcc.clone();
+    let mcc = two.sides[1].relationship(&KEYS[0]).unwrap().federator().unwrap().mcc.clone();
     assert_eq!(mcc.as_deref(), Some("310"));
 }
 
@@ -323,8 +323,8 @@ fn renewed_partnership_exchanges_statements() {
     let request = two.request();
     two.sides[0].register(&KEYS[1], request).unwrap();
     two.exchange_all();
-    assert_eq!(two.sides[0].link(&KEYS[1]).unwrap().offered().count(), 1);
-    assert_eq!(two.federation(0, Role::Consumer), Phase::Registered);
+    assert_eq!(two.sides[0].relationship(&KEYS[1]).unwrap().offered().count(), 1);
+    assert_eq!(two.federation(0, Role::Borrower), Phase::Registered);
     assert_eq!(two.federation(1, Role::Provider), Phase::Registered);
 }
 
@@ -340,15 +340,15 @@ fn refused_zone_request_is_not_revived_by_registration() {
     two.sides[1].unshare(&zone_id(2), &KEYS[0], &none).unwrap();
     two.sides[0].deregister_zone(&zone_id(1), &KEYS[1], &none).unwrap();
     two.exchange_all();
-    assert!(matches!(two.registration(0, Role::Consumer, 2), Phase::Refused(_)));
+    assert!(matches!(two.registration(0, Role::Borrower, 2), Phase::Refused(_)));
     two.sides[0].deregister(&KEYS[1], &none).unwrap();
     two.exchange_all();
     two.sides[1].share(&zone_id(2), &KEYS[0]).unwrap();
     let request = two.request();
     two.sides[0].register(&KEYS[1], request).unwrap();
     two.exchange_all();
-    assert_eq!(two.federation(0, Role::Consumer), Phase::Registered);
-    assert_eq!(two.registration(0, Role::Consumer, 2), Phase::Planned);
+    assert_eq!(two.federation(0, Role::Borrower), Phase::Registered);
+    assert_eq!(two.registration(0, Role::Borrower, 2), Phase::Planned);
     assert_eq!(two.sides[1].visible_to(&KEYS[0]).count(), 0);
 }
 
@@ -356,8 +356,8 @@ fn refused_zone_request_is_not_revived_by_registration() {
 fn unknown_acknowledgement_is_ignored() {
     let mut two = Two::new();
     let number = two.pending(0).unwrap().number;
-    let link = two.sides[0].link_mut(&KEYS[1]).unwrap();
-    link.acknowledged(Epoch { starts: number.starts, changes: number.changes + 1 });
+    let relationship = two.sides[0].relationship_mut(&KEYS[1]).unwrap();
+    relationship.acknowledged(Epoch { starts: number.starts, changes: number.changes + 1 });
     let request = two.request();
     two.sides[0].register(&KEYS[1], request).unwrap();
     assert!(two.pending(0).is_some());
@@ -446,22 +446,22 @@ proptest! {
                 },
             }
             for n in [0, 1] {
-                let link = two.sides[n].link(&KEYS[1 - n]).unwrap();
+                let relationship = two.sides[n].relationship(&KEYS[1 - n]).unwrap();
                 for (zone, _) in two.sides[n].visible_to(&KEYS[1 - n]) {
                     prop_assert!(two.sides[n].zones().any(|(known, _)| known == zone));
-                    prop_assert!(link.federation(Role::Provider) != Phase::Planned);
+                    prop_assert!(relationship.federation(Role::Provider) != Phase::Planned);
                 }
             }
         }
         two.end();
         two.exchange_all();
         for (n, other) in [(0, 1), (1, 0)] {
-            prop_assert_eq!(two.federation(n, Role::Consumer), two.federation(other, Role::Provider));
+            prop_assert_eq!(two.federation(n, Role::Borrower), two.federation(other, Role::Provider));
             for z in 1..4 {
-                prop_assert_eq!(two.registration(n, Role::Consumer, z), two.registration(other, Role::Provider, z));
+                prop_assert_eq!(two.registration(n, Role::Borrower, z), two.registration(other, Role::Provider, z));
             }
-            let here = two.sides[n].link(&KEYS[other]).unwrap();
-            let there = two.sides[other].link(&KEYS[n]).unwrap();
+            let here = two.sides[n].relationship(&KEYS[other]).unwrap();
+            let there = two.sides[other].relationship(&KEYS[n]).unwrap();
             prop_assert_eq!(here.federator(), two.sides[other].federator());
             let shared: Vec<_> = two.sides[other].zones().filter(|(zone, _)| there.is_visible(zone)).collect();
             prop_assert!(shared.iter().all(|(zone, _)| here.granted(zone).is_some()));

@@ -10,7 +10,7 @@ use rear_proto::{Code, Refusal, membership, partner::PartnerToken};
 
 use crate::{
     common::{ALPHA, BETA, DAY, Net},
-    partner_links::{Orders as _, quota, share_all, zone, zone_id},
+    relationships::{Orders as _, quota, share_all, zone, zone_id},
 };
 
 /// Lets beta lend its zone 1.
@@ -34,7 +34,7 @@ pub(crate) fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Ref
 
 /// Returns the cores that beta has granted to a borrower.
 pub(crate) fn granted(net: &Net, n: u8) -> Option<u64> {
-    net.link(n, "beta").granted(&zone_id(1)).map(|grant| grant.quota.limit.cpu.to_units())
+    net.relationship(n, "beta").granted(&zone_id(1)).map(|grant| grant.quota.limit.cpu.to_units())
 }
 
 fn borrowers(net: &Net) -> Vec<(String, bool)> {
@@ -85,7 +85,7 @@ fn a_borrower_follows_the_end_of_a_loan_and_its_renewal() {
     assert_eq!(net.operate(BETA, end(None)), Ok(CommandResult::Plan(Vec::new())));
     join(&mut net, ALPHA, &token).unwrap();
     assert_eq!(granted(&net, ALPHA), None, "the used invitation lends nothing");
-    assert_eq!(net.link(BETA, "alpha").registration(Role::Provider, &zone_id(1)), Phase::Planned);
+    assert_eq!(net.relationship(BETA, "alpha").registration(Role::Provider, &zone_id(1)), Phase::Planned);
 
     assert!(lend(&mut net, Some("mira"), Some(1)).unwrap().is_none());
     net.advance(Span::secs(2));

@@ -40,7 +40,7 @@ fn requesting_domain_becomes_partner_after_approval() {
     net.done(BETA, OperatorCommand::Approve { domain: "alpha".to_owned(), name: "alpha".to_owned() });
     net.advance(Span::secs(20));
     assert_eq!(net.views(ALPHA), ["beta On theirs on: 11*"]);
-    assert_eq!(net.link(ALPHA, "beta").federation(Role::Consumer), Phase::Registered);
+    assert_eq!(net.relationship(ALPHA, "beta").federation(Role::Borrower), Phase::Registered);
     assert!(matches!(net.operate(ALPHA, OperatorCommand::Ping("beta".to_owned())), Ok(CommandResult::Pong(_))));
 }
 

@@ -12,7 +12,7 @@ use rear_proto::{
 
 use crate::{
     common::{ALPHA, BETA, DAY, Net, id, is_partner, key, net},
-    partner_links::{Orders as _, share, zone, zone_id},
+    relationships::{Orders as _, share, zone, zone_id},
 };
 
 const GAMMA: u8 = 21;
@@ -67,8 +67,8 @@ impl Campus {
     }
 
     fn borrows(&self, node: u8, from: u8) -> bool {
-        let link = self.net.nodes[&node].manager.interconnect().link(&key(name(from)));
-        link.is_some_and(|link| link.granted(&zone_id(1)).is_some())
+        let relationship = self.net.nodes[&node].manager.interconnect().relationship(&key(name(from)));
+        relationship.is_some_and(|relationship| relationship.granted(&zone_id(1)).is_some())
     }
 
     fn propose(&mut self, by: u8, purpose: Change) -> kernel::Digest {
@@ -243,7 +243,7 @@ fn a_removed_member_loses_its_zones_and_contracts_but_stays_a_partner() {
 }
 
 #[test]
-fn the_loans_between_a_former_member_and_an_offline_one_end_without_the_lender() {
+fn the_loans_between_a_former_member_and_an_offline_one_end_without_the_provider() {
     for offline in [ALPHA, DELTA] {
         let mut campus = Campus::with(&[ALPHA, BETA, DELTA]);
         let borrower = if offline == ALPHA { DELTA } else { ALPHA };
@@ -263,7 +263,7 @@ fn the_loans_between_a_former_member_and_an_offline_one_end_without_the_lender()
 }
 
 #[test]
-fn a_loan_by_name_outlasts_the_membership_even_if_its_lender_has_missed_the_removal() {
+fn a_loan_by_name_outlasts_the_membership_even_if_its_provider_has_missed_the_removal() {
     for is_before_removal in [true, false] {
         let mut campus = Campus::with(&[ALPHA, BETA, DELTA]);
         campus.lend(DELTA);
@@ -305,14 +305,15 @@ fn a_limit_for_one_member_ends_with_its_membership_unless_the_loan_is_separate()
         }
         // This sets the limit of all other members again.
         campus.lend(DELTA);
-        let link =
-            |campus: &Campus| campus.net.nodes[&DELTA].manager.interconnect().link(&key("alpha")).unwrap().clone();
-        assert_eq!(link(&campus).quota(&zone_id(1)).limit.cpu, Quantity::units(16));
-        assert_eq!(link(&campus).has_separate_share(), is_separate);
+        let relationship = |campus: &Campus| {
+            campus.net.nodes[&DELTA].manager.interconnect().relationship(&key("alpha")).unwrap().clone()
+        };
+        assert_eq!(relationship(&campus).quota(&zone_id(1)).limit.cpu, Quantity::units(16));
+        assert_eq!(relationship(&campus).has_separate_share(), is_separate);
         assert!(campus.borrows(ALPHA, DELTA));
 
         campus.remove("alpha");
-        assert_eq!(link(&campus).shared().any(|zone| *zone == zone_id(1)), is_separate);
+        assert_eq!(relationship(&campus).shared().any(|zone| *zone == zone_id(1)), is_separate);
         assert_eq!(campus.borrows(ALPHA, DELTA), is_separate);
     }
 }
@@ -484,7 +485,7 @@ fn the_limit_of_an_ended_loan_applies_again() {
     campus.net.restart(GAMMA);
     campus.online(GAMMA);
     campus.lend(GAMMA);
-    assert!(campus.net.link(ALPHA, "gamma").granted(&zone_id(1)).unwrap().quota.limit.gpu.is_zero());
+    assert!(campus.net.relationship(ALPHA, "gamma").granted(&zone_id(1)).unwrap().quota.limit.gpu.is_zero());
 }
 
 #[test]

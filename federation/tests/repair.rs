@@ -7,7 +7,7 @@ use rear_proto::{Code, Response, limits::MAX_ROSTER, membership::Role, message::
 use crate::{
     common::{ALPHA, BETA, DAY, Net, id, is_partner, key},
     loans::{end, granted, join, lend},
-    partner_links::zone_id,
+    relationships::zone_id,
 };
 
 const GAMMA: u8 = 21;
@@ -44,7 +44,7 @@ fn a_reconnection_token_only_works_for_its_partner_and_grants_nothing() {
 }
 
 #[test]
-fn a_lender_that_cannot_be_reached_joins_by_the_reply() {
+fn a_provider_that_cannot_be_reached_joins_by_the_reply() {
     let mut net = Net::two();
     let token = lend(&mut net, None, Some(4)).unwrap().unwrap();
     let text = net.partner_accept(ALPHA, &token, "beta").unwrap_err().text();

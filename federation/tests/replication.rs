@@ -1,4 +1,4 @@
-//! Partner links at the domain's other supernodes, and at the one that replaces a removed supernode.
+//! Relationships at the domain's other supernodes, and at the one that replaces a removed supernode.
 
 use crate::common::{ALPHA, BETA, DAY, Net, id, key, party};
 use federation::{Config, commands::OperatorCommand, interconnect::PartnerContact};
@@ -56,7 +56,7 @@ fn every_supernode_knows_who_borrows_a_machine() {
     share(&mut net, 1, Some(Quota::whole()));
     assert_eq!(phases(&mut net), [None; 2], "an ordinary zone is no loan");
 
-    let OperatorCommand::CreateZone(mut zone) = crate::partner_links::zone(2) else { unreachable!() };
+    let OperatorCommand::CreateZone(mut zone) = crate::relationships::zone(2) else { unreachable!() };
     (zone.info.id, zone.nodes) = (federation::loan_zone(&id(12)).parse().unwrap(), Nodes::Listed([id(12)].into()));
     let machine = zone.info.id.clone();
     let to = Some("alpha".to_owned());
@@ -104,12 +104,12 @@ fn written_name_of_a_partner_survives_a_takeover() {
     net.advance(Span::secs(5));
     net.remove(BETA, OTHER).unwrap();
     net.done(BETA, OperatorCommand::TakeOver(id(OTHER)));
-    let link = net.link(BETA, "gamma");
-    assert_eq!((link.name(), link.written_name()), ("gamma-east", "Gamma_East"));
+    let relationship = net.relationship(BETA, "gamma");
+    assert_eq!((relationship.name(), relationship.written_name()), ("gamma-east", "Gamma_East"));
 }
 
 #[test]
-fn operator_is_warned_of_partner_link_too_large_to_replicate() {
+fn operator_is_warned_of_relationship_too_large_to_replicate() {
     let mut net = two_supernodes();
     let replicated = |net: &Net| net.nodes[&OTHER].manager.kept_elsewhere().count();
     for number in 0..130 {
@@ -118,7 +118,7 @@ fn operator_is_warned_of_partner_link_too_large_to_replicate() {
     }
     net.advance(Span::secs(5));
     assert_eq!((net.warning(BETA), replicated(&net)), (None, 130));
-    // These zones take the room that the link needs.
+    // These zones take the room that the relationship needs.
     for number in 130..200 {
         create_long_zone(&mut net, number);
     }
@@ -137,7 +137,7 @@ fn operator_is_warned_of_partner_link_too_large_to_replicate() {
 }
 
 #[test]
-fn warning_of_large_partner_link_ends_with_the_last_other_supernode() {
+fn warning_of_large_relationship_ends_with_the_last_other_supernode() {
     let mut net = two_supernodes();
     for number in 0..200 {
         create_long_zone(&mut net, number);

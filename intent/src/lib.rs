@@ -180,7 +180,7 @@ pub struct Component {
     /// Set if the workload runs once for each of many tasks, or has files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tasks: Option<Tasks>,
-    /// Local ports of the consumer's machine, by the name of the workload's port. Ports without an entry get a free
+    /// Local ports of the borrower's machine, by the name of the workload's port. Ports without an entry get a free
     /// one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub local: BTreeMap<String, u16>,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Out {
     /// The path or pattern, without `./` and a last slash; `.` for all new files.
     pub path: String,
-    /// The folder at the customer that the results of all tasks share.
+    /// The folder at the borrower that the results of all tasks share.
     pub shared: Option<String>,
     pub kind: OutKind,
 }

@@ -87,7 +87,7 @@ impl Policy {
         self.restart != Restart::Never || self.data.resumes
     }
 
-    /// Returns whether it waits for a lender that has preempted it, rather than start elsewhere without its container's files.
+    /// Returns whether it waits for a provider that has preempted it, rather than start elsewhere without its container's files.
     /// Replicas with siblings are interchangeable, so they move.
     pub fn stays_with_files(self, has_siblings: bool) -> bool {
         self.data.keeps_files() && self.may_repeat() && !has_siblings

@@ -83,7 +83,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// The ending of the input's archives with scattered files. They stay at the customer, which sends each task its part.
+    /// The ending of the input's archives with scattered files. They stay at the borrower, which sends each task its part.
     pub const SCATTERED: &str = ".scattered";
 }
 

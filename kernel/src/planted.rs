@@ -56,7 +56,7 @@ bugs! {
     ForgetKept = "forget-kept",
 
     // -- Contract ---------------------------------------------------------------------------------------
-    /// A contract goes on for ever without its customer.
+    /// A contract goes on for ever without its borrower.
     EndlessAway = "endless-away",
     /// A relay promises to go on without contact for longer than the next hop does.
     OutlastAway = "outlast-away",
@@ -176,7 +176,7 @@ bugs! {
     CountTwice = "count-twice",
     /// A member of a pool approves the partnership request of a former member by itself.
     ApproveFormer = "approve-former",
-    /// A provider accepts a link from a workload that its customer's permit doesn't name.
+    /// A provider accepts a link from a workload that its borrower's permit doesn't name.
     LinkAnyPeer = "link-any-peer",
 }
 

@@ -40,7 +40,7 @@ struct Router {
     streams: u32,
     /// Bytes towards the provider.
     up: u64,
-    /// Bytes towards the consumer.
+    /// Bytes towards the borrower.
     down: u64,
 }
 
@@ -89,8 +89,8 @@ pub struct RouterView {
     pub contract: ContractId,
     /// At a relay: the contract under which streams are forwarded.
     pub backed_by: Option<ContractId>,
-    /// The next node towards the consumer; `None` if this node is the consumer (shown as `here`).
-    pub towards_consumer: Option<NodeId>,
+    /// The next node towards the borrower; `None` if this node is the borrower (shown as `here`).
+    pub towards_borrower: Option<NodeId>,
     /// The next node towards the provider; `None` if this node is the provider (shown as `here`).
     pub towards_provider: Option<NodeId>,
     /// Open streams.
@@ -99,7 +99,7 @@ pub struct RouterView {
     pub max_streams: u32,
     /// Bytes sent towards the provider since the router was deployed.
     pub bytes_up: u64,
-    /// Bytes sent towards the consumer since the router was deployed.
+    /// Bytes sent towards the borrower since the router was deployed.
     pub bytes_down: u64,
 }
 
@@ -147,7 +147,7 @@ impl Manager {
     /// Returns the virtual routers, by contract.
     pub fn routers(&self) -> impl Iterator<Item = RouterView> {
         self.routers.iter().map(|(contract, Router { destination, streams, up, down })| {
-            let (backed_by, towards_consumer, towards_provider) = match destination {
+            let (backed_by, towards_borrower, towards_provider) = match destination {
                 Destination::Local(Route { side: Side::Consumer, peer, .. }) => (None, None, Some(peer.node)),
                 Destination::Local(Route { side: Side::Provider, peer, .. }) => (None, Some(peer.node), None),
                 Destination::Forward(RelayRoute { back, buyer, seller, .. }) => {
@@ -157,7 +157,7 @@ impl Manager {
             RouterView {
                 contract: *contract,
                 backed_by,
-                towards_consumer,
+                towards_borrower,
                 towards_provider,
                 streams: *streams,
                 max_streams: self.config.streams_per_contract,

@@ -39,7 +39,7 @@ pub enum Input {
         contract: ContractId,
         /// Bytes towards the provider.
         up: u64,
-        /// Bytes towards the consumer.
+        /// Bytes towards the borrower.
         down: u64,
         /// Open streams.
         streams: u32,
@@ -113,7 +113,7 @@ pub struct RelayRoute {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Route {
     pub contract: ContractId,
-    /// Whether this node is the consumer or the provider.
+    /// Whether this node is the borrower or the provider.
     pub side: Side,
     /// The other party: only this peer may open streams.
     pub peer: Party,

@@ -80,7 +80,7 @@ enum Right {
     Forwards { peer: NodeId, connection: Connection },
     /// An intent of this node shares the port.
     Shares(Connection),
-    /// The connection is a link between two workloads of a customer.
+    /// The connection is a link between two workloads of a borrower.
     Link(links::Part),
 }
 

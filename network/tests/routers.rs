@@ -155,10 +155,10 @@ fn view_shows_neighbours_and_traffic() {
         (metered(CONTRACT, 1, u64::MAX), &[]),
         (metered(ContractId([3; 16]), 1, 1), &[]),
     ]);
-    let row = |contract, towards_consumer, towards_provider, streams, bytes_up, bytes_down| RouterView {
+    let row = |contract, towards_borrower, towards_provider, streams, bytes_up, bytes_down| RouterView {
         contract,
         backed_by: None,
-        towards_consumer,
+        towards_borrower,
         towards_provider,
         streams,
         max_streams: 1024,
@@ -206,7 +206,7 @@ fn relay_deploys_one_router_for_two_contracts() {
     let row = RouterView {
         contract: CONTRACT,
         backed_by: Some(OTHER),
-        towards_consumer: Some(PEER),
+        towards_borrower: Some(PEER),
         towards_provider: Some(SELLER),
         streams: 2,
         max_streams: 1024,

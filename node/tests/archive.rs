@@ -9,11 +9,11 @@ use crate::support::{self, FAST, Pair, offer, page, refused, released, rows, run
 
 /// Runs an intent at the provider, and deletes it.
 async fn use_a_contract(pair: &Pair, name: &str) {
-    let intent = submit(&pair.consumer, &page(&pair.sandbox, name)).await;
-    running(&pair.consumer, &intent).await;
-    pair.consumer.expect(&["delete", &intent]).await.unwrap();
+    let intent = submit(&pair.borrower, &page(&pair.sandbox, name)).await;
+    running(&pair.borrower, &intent).await;
+    pair.borrower.expect(&["delete", &intent]).await.unwrap();
     released(&pair.provider).await;
-    released(&pair.consumer).await;
+    released(&pair.borrower).await;
 }
 
 /// Archives all ended contracts of a node, and returns the one new file.
@@ -31,9 +31,9 @@ async fn audit(node: &Node, args: &[&str]) -> Value {
 async fn archived_contracts_leave_the_ledger_and_stay_in_audits_and_backups() {
     let mut pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
     use_a_contract(&pair, "first").await;
-    let live = submit(&pair.consumer, &page(&pair.sandbox, "live")).await;
-    running(&pair.consumer, &live).await;
-    let Pair { provider, consumer, sandbox } = &mut pair;
+    let live = submit(&pair.borrower, &page(&pair.sandbox, "live")).await;
+    running(&pair.borrower, &live).await;
+    let Pair { provider, borrower, sandbox } = &mut pair;
     let [cold, copy, in_the_way] = ["cold", "copy", "file"].map(|name| sandbox.path().join(name).display().to_string());
 
     // Nothing leaves the ledger unless its file is stored.
@@ -45,20 +45,20 @@ async fn archived_contracts_leave_the_ledger_and_stay_in_audits_and_backups() {
     let file = archive(provider, &[]).await;
     assert_eq!(rows(&provider.get("/v1/contracts").await.unwrap()).len(), 1);
     provider.kill().await.unwrap();
-    consumer.stop().await.unwrap();
+    borrower.stop().await.unwrap();
     let report = audit(provider, &[]).await;
     assert_eq!((&report["contracts"], &report["archives"][0]["contracts"]), (&all.into(), &(all - 1).into()));
 
     // Without a daemon, the ledger shrinks at once.
     let size = |node: &Node| fs::metadata(node.dir().join("ledger")).unwrap().len();
-    let before = size(consumer);
-    let elsewhere = archive(consumer, &["--to", &cold]).await;
-    assert!(size(consumer) < before);
-    support::audit(provider, consumer).await;
+    let before = size(borrower);
+    let elsewhere = archive(borrower, &["--to", &cold]).await;
+    assert!(size(borrower) < before);
+    support::audit(provider, borrower).await;
     let name = elsewhere.file_name().unwrap().to_str().unwrap();
-    assert_eq!(audit(consumer, &[]).await["absentArchives"][0]["file"], name);
-    assert_eq!(audit(consumer, &["--archives", &cold]).await["absentArchives"], Value::Null);
-    assert!(consumer.expect(&["backup", &format!("{copy}-of-consumer")]).await.unwrap().contains(name));
+    assert_eq!(audit(borrower, &[]).await["absentArchives"][0]["file"], name);
+    assert_eq!(audit(borrower, &["--archives", &cold]).await["absentArchives"], Value::Null);
+    assert!(borrower.expect(&["backup", &format!("{copy}-of-consumer")]).await.unwrap().contains(name));
 
     provider.expect(&["backup", &copy]).await.unwrap();
     let restored = sandbox.node("restored");
@@ -72,5 +72,5 @@ async fn archived_contracts_leave_the_ledger_and_stay_in_audits_and_backups() {
     assert!(output.stdout.contains("changed or truncated"), "{output:?}");
     // No start needs an archive.
     provider.start().await.unwrap();
-    consumer.start().await.unwrap();
+    borrower.start().await.unwrap();
 }

@@ -193,9 +193,9 @@ async fn one_bad_intent_stops_the_whole_submission() {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_partition_and_unknown_flavour_are_refused() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let before = available(&pair.provider).await;
-    let found = consumer.json(&["discover", "cpu>=1"]).await.unwrap();
+    let found = borrower.json(&["discover", "cpu>=1"]).await.unwrap();
     let flavour = text(&found["candidates"][0], "id").to_owned();
     let cases = [
         (vec!["--cpu", "50m", "--memory", "64Mi"], "BelowMinimum", "cpu"),
@@ -205,14 +205,14 @@ async fn invalid_partition_and_unknown_flavour_are_refused() {
     ];
     for (amounts, code, what) in cases {
         let args = [vec!["reserve", &flavour], amounts].concat();
-        refused(&consumer.command(&args).await.unwrap(), 1, &[code, what]);
+        refused(&borrower.command(&args).await.unwrap(), 1, &[code, what]);
     }
     let nowhere = "0".repeat(flavour.len());
-    refused(&consumer.command(&["reserve", &nowhere, "--cpu", "1"]).await.unwrap(), 1, &["NotFound"]);
-    refused(&consumer.command(&["reserve", "x", "--cpu", "1"]).await.unwrap(), 1, &["x"]);
-    refused(&consumer.command(&["discover", "cpu>>2"]).await.unwrap(), 1, &["cpu>>2"]);
+    refused(&borrower.command(&["reserve", &nowhere, "--cpu", "1"]).await.unwrap(), 1, &["NotFound"]);
+    refused(&borrower.command(&["reserve", "x", "--cpu", "1"]).await.unwrap(), 1, &["x"]);
+    refused(&borrower.command(&["discover", "cpu>>2"]).await.unwrap(), 1, &["cpu>>2"]);
     for args in [["purchase", &nowhere], ["renew", &nowhere], ["release", &nowhere]] {
-        refused(&consumer.command(&args).await.unwrap(), 1, &["NotFound"]);
+        refused(&borrower.command(&args).await.unwrap(), 1, &["NotFound"]);
     }
     assert_eq!(available(&pair.provider).await, before);
 }
@@ -220,8 +220,8 @@ async fn invalid_partition_and_unknown_flavour_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn damaged_tables_are_named_and_rebuilt_from_the_ledger() {
     let mut pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let id = submit(&pair.consumer, &page(&pair.sandbox, "page")).await;
-    support::running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &page(&pair.sandbox, "page")).await;
+    support::running(&pair.borrower, &id).await;
     let contracts = support::live_contracts(&pair.provider).await;
     pair.provider.stop().await.unwrap();
 
@@ -279,9 +279,9 @@ async fn a_full_disk_is_a_refusal_and_loses_nothing() {
     let settings = format!("[storage]\nfloor-mib = 1000000000000\n{}", offer("4", "4Gi", 8));
     let provider = sandbox.create_domain("provider", "test", &settings).await.unwrap();
     let before = available(&provider).await;
-    let consumer = sandbox.join("consumer", &provider, "").await.unwrap();
+    let borrower = sandbox.join("consumer", &provider, "").await.unwrap();
     let file = support::without_wait(page(&sandbox, "page"));
-    let waited = consumer.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
+    let waited = borrower.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
     refused(&waited, 1, &["failed", "cannot save new contracts"]);
     assert_eq!(available(&provider).await, before);
 }

@@ -34,7 +34,7 @@ const TWO_DISCOVERY: &[Line] = &[
     (14, &[("C", "CM")]),
 ];
 
-/// Steps 15 to 18, if the consumer has its contract with the provider itself.
+/// Steps 15 to 18, if the borrower has its contract with the provider itself.
 const DIRECT: &[Line] =
     &[(15, &[("P", "CM")]), (16, &[("P", "REAR")]), (17, &[("P", "REAR")]), (18, &[("P", "CM"), ("P", "NM")])];
 

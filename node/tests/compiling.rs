@@ -1,4 +1,4 @@
-//! The process that compiles a customer's component at a provider.
+//! The process that compiles a borrower's component at a provider.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -51,7 +51,7 @@ async fn until<T>(what: &str, look: impl Fn() -> Option<T>) -> T {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_large_component_delays_no_other_customer_and_its_compiler_ends_with_workload_and_daemon() {
+async fn a_large_component_delays_no_other_borrower_and_its_compiler_ends_with_workload_and_daemon() {
     let program = Path::new(env!("CARGO_BIN_EXE_tombolo"));
     let installed = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
     fs::hard_link(program, installed.path().join("tombolo")).unwrap();

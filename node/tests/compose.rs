@@ -50,8 +50,8 @@ async fn application_runs_with_its_names_order_files_and_volumes() {
     let folder = project(&pair.sandbox, &files);
     fs::set_permissions(folder.join("www/cgi-bin/index.cgi"), fs::Permissions::from_mode(0o755)).unwrap();
 
-    let id = support::submit(&pair.consumer, &folder).await;
-    let shop = running(&pair.consumer, &id).await;
+    let id = support::submit(&pair.borrower, &folder).await;
+    let shop = running(&pair.borrower, &id).await;
     let web = rows(&shop["workloads"]).iter().find(|row| row["name"] == "web").unwrap();
     // The container runs before its program listens.
     let url = text(&web["endpoints"][0], "url");
@@ -59,9 +59,9 @@ async fn application_runs_with_its_names_order_files_and_volumes() {
     assert_eq!(page, "s3$cret page of a container migrated fresh daily\n");
     assert!(!shop.to_string().contains("s3$cret"));
 
-    let again = pair.consumer.command(&["submit", word(&folder.join("compose.yaml"))]).await.unwrap();
+    let again = pair.borrower.command(&["submit", word(&folder.join("compose.yaml"))]).await.unwrap();
     assert!(again.stderr.contains("workload shop unchanged"), "{again:?}");
-    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
 }
@@ -75,10 +75,10 @@ async fn project_leaves_the_one_with_a_number_after_its_name_alone() {
     for (name, outcome) in [("shop-2", "created"), ("shop", "created"), ("shop", "unchanged")] {
         let text = format!("name: {name}\nservices:\n  web: {{ image: '{IMAGE}', scale: 0 }}\n");
         let folder = project(&pair.sandbox, &[("compose.yaml", text.as_bytes())]);
-        let output = pair.consumer.command(&["submit", word(&folder)]).await.unwrap();
+        let output = pair.borrower.command(&["submit", word(&folder)]).await.unwrap();
         assert!(output.stderr.contains(&format!("workload {name} {outcome}")), "{output:?}");
     }
-    pair.consumer.expect(&["delete", "shop", "shop-2", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", "shop", "shop-2", "--wait"]).await.unwrap();
     pair.audited().await;
 }
 

@@ -58,18 +58,18 @@ async fn submit(pair: &Pair, workloads: &[Value]) -> String {
     let place = orchestrator::intent::Constraints::default();
     let intent = json!({ "name": "app", "workloads": workloads, "where": place, "ceiling": null, "term": "1h" });
     let body = json!({ "intent": intent });
-    text(&pair.consumer.client().unwrap().post("/v1/intents", &body).await.unwrap(), "id").to_owned()
+    text(&pair.borrower.client().unwrap().post("/v1/intents", &body).await.unwrap(), "id").to_owned()
 }
 
 /// Returns the output of a script, which is repeated until it succeeds.
 async fn output(pair: &Pair, workload: &str, script: &str) -> String {
     let args = ["exec", "app", "--workload", workload, "-n", "--", "sh", "-c", script];
-    let output = ask_until(|| async { pair.consumer.expect(&args).await.ok() }).await;
+    let output = ask_until(|| async { pair.borrower.expect(&args).await.ok() }).await;
     output.trim().to_owned()
 }
 
 async fn delete(pair: Pair, id: &str) {
-    pair.consumer.expect(&["delete", id, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
 }
@@ -90,7 +90,7 @@ async fn unhealthy_workload_has_open_ports_and_keeps_the_next_one_waiting() {
     ];
     let id = submit(&pair, &workloads).await;
     let is_open = |intent: &Value| intent.pointer("/workloads/0/endpoints/0").is_some();
-    let opened = pair.consumer.follow(&id, is_open).await.unwrap();
+    let opened = pair.borrower.follow(&id, is_open).await.unwrap();
     while fetch(&opened).await.as_deref() != Ok("of the image") {}
     for name in ["db", "my_db", "db.shop.test"] {
         assert_eq!(output(&pair, "client", &format!("busybox wget -qO- http://{name}/")).await, "of the image");
@@ -98,13 +98,13 @@ async fn unhealthy_workload_has_open_ports_and_keeps_the_next_one_waiting() {
     let found = output(&pair, "client", "busybox nslookup -type=a my_db 127.0.0.11").await;
     assert!(found.contains("Address: 10."), "{found}");
     assert_eq!(output(&pair, "client", "busybox hostname").await, "front");
-    let waiting = pair.consumer.follow(&id, |_| true).await.unwrap();
+    let waiting = pair.borrower.follow(&id, |_| true).await.unwrap();
     assert_eq!(waiting["reason"], "workload 'web' starts when 'db' is ready");
 
     output(&pair, "db", "busybox touch /tmp/well").await;
-    running(&pair.consumer, &id).await;
+    running(&pair.borrower, &id).await;
     output(&pair, "db", "busybox rm /tmp/well").await;
-    pair.consumer.follow(&id, |intent| intent["workloads"][0]["status"] == "Starting").await.unwrap();
+    pair.borrower.follow(&id, |intent| intent["workloads"][0]["status"] == "Starting").await.unwrap();
     assert_eq!(fetch(&opened).await.as_deref(), Ok("of the image"));
     assert_eq!(output(&pair, "web", "busybox wget -qO- http://my_db/").await, "of the image");
     delete(pair, &id).await;
@@ -129,14 +129,14 @@ async fn volumes_get_their_first_files_once_and_belong_to_the_named_user() {
         "seeds": [{ "volume": "data", "from": "image" }, { "volume": "settings", "from": { "files": [file] } }],
     });
     let id = submit(&pair, &[component("web", pod, json!({}))]).await;
-    running(&pair.consumer, &id).await;
+    running(&pair.borrower, &id).await;
     let state = "busybox stat -c '%u:%g %a' /home /settings/app/key; busybox cat /home/index.html /settings/app/key";
     assert_eq!(output(&pair, "web", state).await, "70:71 700\n70:71 600\nof the imagefirst");
     let memory = output(&pair, "web", "busybox id -u; busybox df -m /dev/shm | busybox awk 'END { print $2 }'").await;
     assert_eq!(memory, "70\n100");
 
     output(&pair, "web", "echo -n a >/home/index.html; echo -n b >/settings/app/key; echo >/dev/shm/old").await;
-    pair.consumer.expect(&["restart", "app"]).await.unwrap();
+    pair.borrower.expect(&["restart", "app"]).await.unwrap();
     output(&pair, "web", "busybox test ! -e /dev/shm/old").await;
     assert_eq!(output(&pair, "web", state).await, "70:71 700\n70:71 600\nab");
     delete(pair, &id).await;
@@ -147,7 +147,7 @@ async fn user_that_the_image_lacks_fails_the_pod() {
     let Some(pair) = pair().await else { return };
     let pod = json!({ "containers": [container("main", SERVER, json!({ "userName": "nobody" }))] });
     let id = submit(&pair, &[component("web", pod, json!({}))]).await;
-    let failed = pair.consumer.follow(&id, |intent| intent["phase"] == "Failed").await.unwrap();
+    let failed = pair.borrower.follow(&id, |intent| intent["phase"] == "Failed").await.unwrap();
     assert!(text(&failed, "reason").contains("unable to find user nobody"), "{failed:#}");
     delete(pair, &id).await;
 }
@@ -158,7 +158,7 @@ async fn ports_of_other_workloads_refuse_until_a_program_listens() {
     let pod = |more| json!({ "containers": [container("idle", "busybox sleep 1d", more)], "openUnready": true });
     let pods = [("db", json!({})), ("client", json!({ "addCapabilities": ["ALL"] }))];
     let id = submit(&pair, &pods.map(|(name, more)| component(name, pod(more), json!({})))).await;
-    running(&pair.consumer, &id).await;
+    running(&pair.borrower, &id).await;
     let probe = "for port in 80 81; do busybox nc db $port -e busybox true 2>&1 & done; wait";
     assert_eq!(output(&pair, "client", probe).await.matches("Connection refused").count(), 2);
     // This server accepts only once, so the check must not use a connection of its own.

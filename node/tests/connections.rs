@@ -13,11 +13,11 @@ use tokio::{
 
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nHost: web\r\n\r\n";
 
-/// Returns a provider and a consumer, and the page's address at the consumer.
+/// Returns a provider and a borrower, and the page's address at the borrower.
 async fn start_page() -> (Pair, String) {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    let id = submit(&pair.consumer, &page(&pair.sandbox, "page")).await;
-    let intent = running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &page(&pair.sandbox, "page")).await;
+    let intent = running(&pair.borrower, &id).await;
     let address = address_of(&intent);
     (pair, address)
 }
@@ -87,7 +87,7 @@ async fn a_request_waits_for_a_provider_that_was_killed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_workload_refuses_no_connection() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    let client = pair.consumer.client().unwrap();
+    let client = pair.borrower.client().unwrap();
     let module = client.upload("/v1/modules", HELLO.to_vec()).await.unwrap();
     let apply = async |greeting: &str| {
         let workload = json!({
@@ -101,7 +101,7 @@ async fn a_changed_workload_refuses_no_connection() {
         client.post("/v1/applications", &json!({ "intent": intent })).await.unwrap()
     };
     let id = text(&apply("hello").await, "id").to_owned();
-    let address = address_of(&running(&pair.consumer, &id).await);
+    let address = address_of(&running(&pair.borrower, &id).await);
     let (stop, mut stopped) = oneshot::channel::<()>();
     let visits = tokio::spawn({
         let address = address.clone();

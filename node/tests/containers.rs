@@ -124,8 +124,8 @@ async fn container_serves_its_port_through_a_crash_and_leaves_nothing_behind() {
     let Some(mut pair) = containers().await else { return };
     let before = available(&pair.provider).await;
     let port = "ports: [{ name: http, port: 80 }]";
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "web", &spec("busybox httpd -f -p 80 -h /www", port))).await;
-    let page = async |pair: &Pair| fetch(&running(&pair.consumer, &id).await).await;
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "web", &spec("busybox httpd -f -p 80 -h /www", port))).await;
+    let page = async |pair: &Pair| fetch(&running(&pair.borrower, &id).await).await;
     // The container runs before its program listens.
     while page(&pair).await.as_deref() != Ok("page of a container\n") {}
 
@@ -133,7 +133,7 @@ async fn container_serves_its_port_through_a_crash_and_leaves_nothing_behind() {
     pair.provider.start().await.unwrap();
     while page(&pair).await.as_deref() != Ok("page of a container\n") {}
 
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     restored(&pair.provider, &before).await;
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
@@ -153,13 +153,13 @@ const PAGE: &str = "page of a container\n";
 async fn submit_page(pair: &Pair) -> String {
     let port = "ports: [{ name: http, port: 80 }]";
     let spec = spec("busybox httpd -f -p 80 -h /www", port);
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "web", &spec)).await;
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "web", &spec)).await;
     answers(pair, &id).await;
     id
 }
 
 async fn answers(pair: &Pair, id: &str) {
-    while fetch(&running(&pair.consumer, id).await).await.as_deref() != Ok(PAGE) {}
+    while fetch(&running(&pair.borrower, id).await).await.as_deref() != Ok(PAGE) {}
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -167,13 +167,13 @@ async fn a_small_container_gets_its_own_limit_after_its_start_and_reports_its_us
     let Some(pair) = containers().await else { return };
     let id = submit_page(&pair).await;
     let has_usage = |usage: &Value| usage["replicas"][0]["memoryBytes"].as_u64().is_some_and(|bytes| bytes > 0);
-    pair.consumer.until(&format!("/v1/intents/{id}/usage"), has_usage).await.unwrap();
+    pair.borrower.until(&format!("/v1/intents/{id}/usage"), has_usage).await.unwrap();
     let limit = |container: &str| docker(&["inspect", "--format", "{{.HostConfig.NanoCpus}}", container]).unwrap();
     // The container of the namespace has no limit.
     let limits = || containers_of(pair.provider.id()).lines().map(limit).collect::<BTreeSet<_>>();
     let expected = BTreeSet::from(["0", "100000000"].map(str::to_owned));
     pair.provider.until("/v1/status", |_| limits() == expected).await.unwrap();
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -196,7 +196,7 @@ async fn containers_run_on_while_their_node_restarts() {
     assert!(!lone.exists());
     // A starting node removes the containers of a contract that has ended.
     pair.provider.stop().await.unwrap();
-    pair.consumer.expect(&["delete", &id]).await.unwrap();
+    pair.borrower.expect(&["delete", &id]).await.unwrap();
     pair.provider.start().await.unwrap();
     restored(&pair.provider, &before).await;
     while !leftovers(pair.provider.id()).is_empty() {}
@@ -240,7 +240,7 @@ async fn containers_that_others_restart_are_reachable_again() {
     restart(&pair, "-net");
     pair.provider.start().await.unwrap();
     answers(&pair, &id).await;
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     pair.audited().await;
 }
 
@@ -248,11 +248,11 @@ async fn containers_that_others_restart_are_reachable_again() {
 async fn container_has_no_network_but_its_own_and_its_exit_code_is_the_reason() {
     let Some(pair) = containers().await else { return };
     let script = "busybox ls /sys/class/net; echo $TOMBOLO_NODE >&2; exit 3";
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "once", &spec(script, "restart: never"))).await;
-    assert_eq!(pair.consumer.command(&["wait", "once"]).await.unwrap().code, Some(3), "`wait` ends with it");
-    let failed = pair.consumer.follow(&id, |intent| intent["phase"] == "Failed").await.unwrap();
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "once", &spec(script, "restart: never"))).await;
+    assert_eq!(pair.borrower.command(&["wait", "once"]).await.unwrap().code, Some(3), "`wait` ends with it");
+    let failed = pair.borrower.follow(&id, |intent| intent["phase"] == "Failed").await.unwrap();
     assert!(text(&failed, "reason").ends_with("exited with code 3"), "{failed:#}");
-    let log = pair.consumer.expect(&["logs", "once"]).await.unwrap();
+    let log = pair.borrower.expect(&["logs", "once"]).await.unwrap();
     // Standard output and standard error arrive separately, so lines may be in another order.
     let lines: BTreeSet<_> = log.lines().collect();
     assert_eq!(lines, BTreeSet::from(["lo", pair.provider.id()]));
@@ -263,7 +263,7 @@ async fn container_has_no_network_but_its_own_and_its_exit_code_is_the_reason() 
 async fn submit_does_not_report_a_server_that_ends_at_once_as_running() {
     let Some(pair) = containers().await else { return };
     let file = intent(&pair.sandbox, "web", &spec("exit 3", "ports: [{ name: http, port: 80 }]\n      restart: never"));
-    let submitted = pair.consumer.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
+    let submitted = pair.borrower.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
     support::refused(&submitted, 1, &["web failed", "with code 3"]);
     pair.audited().await;
 }
@@ -286,11 +286,11 @@ async fn submit_does_not_report_a_server_as_running_between_two_crashes() {
         "-c",
         script,
     ];
-    pair.consumer.command(&submit).await.unwrap();
+    pair.borrower.command(&submit).await.unwrap();
     // The second command certainly sees a crash, followed by a start.
-    crate::engine_disk::until_it_says(&pair.consumer, "web", "retrying in 8 s").await;
-    support::refused(&pair.consumer.command(&submit).await.unwrap(), 1, &["keeps failing", "with code 3"]);
-    pair.consumer.expect(&["delete", "web", "--delete-data", "--wait"]).await.unwrap();
+    crate::engine_disk::until_it_says(&pair.borrower, "web", "retrying in 8 s").await;
+    support::refused(&pair.borrower.command(&submit).await.unwrap(), 1, &["keeps failing", "with code 3"]);
+    pair.borrower.expect(&["delete", "web", "--delete-data", "--wait"]).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -304,8 +304,8 @@ async fn a_container_without_root_resolves_names_under_the_umask_of_the_system_s
     provider.stop().await.unwrap();
     provider.use_umask(0o077);
     provider.start().await.unwrap();
-    let consumer = sandbox.join("consumer", &provider, SETTINGS).await.unwrap();
-    let pair = Pair { provider, consumer, sandbox };
+    let borrower = sandbox.join("consumer", &provider, SETTINGS).await.unwrap();
+    let pair = Pair { provider, borrower, sandbox };
     let file = pair.sandbox.path().join("names.yaml");
     let pod = format!(
         "apiVersion: v1
@@ -321,9 +321,9 @@ spec:
 "
     );
     fs::write(&file, pod).unwrap();
-    let id = submit(&pair.consumer, &file).await;
-    let waited = pair.consumer.command(&["wait", &id]).await.unwrap();
-    let log = pair.consumer.expect(&["logs", &id]).await.unwrap();
+    let id = submit(&pair.borrower, &file).await;
+    let waited = pair.borrower.command(&["wait", &id]).await.unwrap();
+    let log = pair.borrower.expect(&["logs", &id]).await.unwrap();
     assert!(waited.code == Some(0), "{waited:?}\n{log}");
     assert!(log.starts_with("4711\n"), "{waited:?}\n{log}");
     pair.audited().await;
@@ -335,16 +335,16 @@ async fn members_of_a_cluster_know_their_full_names_and_listen_on_them() {
     let before = available(&pair.provider).await;
     let file = pair.sandbox.path().join("members.yaml");
     fs::write(&file, MEMBERS).unwrap();
-    let id = submit(&pair.consumer, &file).await;
-    running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &file).await;
+    running(&pair.borrower, &id).await;
     for member in ["member-0", "member-1"] {
         let name = format!("{member}.members.default.svc.cluster.local");
         let is_whole = |log: &str| {
             log.lines().any(|line| line == name) && log.contains("httpd -p") && log.matches("page of a").count() == 2
         };
-        while !is_whole(&pair.consumer.expect(&["logs", &id, "--workload", member]).await.unwrap()) {}
+        while !is_whole(&pair.borrower.expect(&["logs", &id, "--workload", member]).await.unwrap()) {}
     }
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     restored(&pair.provider, &before).await;
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
@@ -354,17 +354,17 @@ async fn members_of_a_cluster_know_their_full_names_and_listen_on_them() {
 async fn tiers_on_one_provider_reach_each_other_through_crashes() {
     let Some(mut pair) = containers().await else { return };
     let before = available(&pair.provider).await;
-    let id = submit_shop(&pair.sandbox, &pair.consumer, SHOP).await;
-    shop_works(&pair.consumer, &id).await;
+    let id = submit_shop(&pair.sandbox, &pair.borrower, SHOP).await;
+    shop_works(&pair.borrower, &id).await;
 
     pair.provider.kill().await.unwrap();
     pair.provider.start().await.unwrap();
-    shop_works(&pair.consumer, &id).await;
-    pair.consumer.kill().await.unwrap();
-    pair.consumer.start().await.unwrap();
-    shop_works(&pair.consumer, &id).await;
+    shop_works(&pair.borrower, &id).await;
+    pair.borrower.kill().await.unwrap();
+    pair.borrower.start().await.unwrap();
+    shop_works(&pair.borrower, &id).await;
 
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     restored(&pair.provider, &before).await;
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
@@ -380,8 +380,8 @@ async fn an_image_that_was_built_again_under_its_tag_replaces_the_old_one() {
     fs::write(&manifest, site).unwrap();
     for page in ["first", "second"] {
         import("tombolo/rebuilt:1", page);
-        let id = submit(&pair.consumer, &manifest).await;
-        ask_until(|| async { fetch(&running(&pair.consumer, &id).await).await.ok().filter(|found| found == page) })
+        let id = submit(&pair.borrower, &manifest).await;
+        ask_until(|| async { fetch(&running(&pair.borrower, &id).await).await.ok().filter(|found| found == page) })
             .await;
     }
     docker(&["rmi", "--force", "tombolo/rebuilt:1"]);
@@ -390,8 +390,8 @@ async fn an_image_that_was_built_again_under_its_tag_replaces_the_old_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn changed_manifest_replaces_only_the_changed_workload() {
     let Some(pair) = containers().await else { return };
-    let id = submit_shop(&pair.sandbox, &pair.consumer, SHOP).await;
-    shop_works(&pair.consumer, &id).await;
+    let id = submit_shop(&pair.sandbox, &pair.borrower, SHOP).await;
+    shop_works(&pair.borrower, &id).await;
     // Four pods have five containers, and each pod has another one for its network.
     let settled = || {
         ask_until(|| async {
@@ -402,10 +402,10 @@ async fn changed_manifest_replaces_only_the_changed_workload() {
     let before = settled().await;
 
     let changed = SHOP.replace("42 apples", "43 apples");
-    assert_eq!(submit_shop(&pair.sandbox, &pair.consumer, &changed).await, id);
-    shop_sells(&pair.consumer, &id, "43 apples").await;
+    assert_eq!(submit_shop(&pair.sandbox, &pair.borrower, &changed).await, id);
+    shop_sells(&pair.borrower, &id, "43 apples").await;
     assert_eq!(before.intersection(&settled().await).count(), 6, "only one pod is replaced");
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     pair.audited().await;
 }
 
@@ -451,7 +451,7 @@ spec:
   containers: [{ name: a, image: b, securityContext: { privileged: true }, imagee: c }]
 ";
     fs::write(&file, pod).unwrap();
-    let refused = pair.consumer.command(&["submit", file.to_str().unwrap()]).await.unwrap();
+    let refused = pair.borrower.command(&["submit", file.to_str().unwrap()]).await.unwrap();
     assert_eq!(refused.code, Some(1));
     for field in ["hostPID", "privileged", "imagee"] {
         assert!(refused.stderr.contains(field), "{field}: {}", refused.stderr);
@@ -467,13 +467,13 @@ async fn failure_counts_once_when_the_provider_restarts_before_the_next_try() {
     let mut pair = Pair::new(&offer, SETTINGS).await;
     let file = pair.sandbox.path().join("job.yaml");
     fs::write(&file, include_str!("containers/retries.yaml")).unwrap();
-    let id = submit(&pair.consumer, &file).await;
+    let id = submit(&pair.borrower, &file).await;
     let has_ended = |intent: &Value| intent["phase"] == "Succeeded" || intent["phase"] == "Failed";
     let is_pausing = |intent: &Value| intent["problem"].as_str().is_some_and(|problem| problem.contains("code 2"));
-    pair.consumer.follow(&id, |intent| is_pausing(intent) || has_ended(intent)).await.unwrap();
+    pair.borrower.follow(&id, |intent| is_pausing(intent) || has_ended(intent)).await.unwrap();
     pair.provider.stop().await.unwrap();
     pair.provider.start().await.unwrap();
-    let ended = pair.consumer.follow(&id, has_ended).await.unwrap();
+    let ended = pair.borrower.follow(&id, has_ended).await.unwrap();
     assert_eq!(ended["phase"], "Succeeded", "{ended:#}");
-    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
 }

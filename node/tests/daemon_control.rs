@@ -127,7 +127,7 @@ async fn job_run_outlasts_a_restart_but_gives_up_on_a_stopped_daemon() {
     let mut pair = Pair::new(&offer("2", "1Gi", 8), "").await;
     pair.provider.stop().await.unwrap();
     let mut runs = [("hasty", "1s"), ("patient", "")].map(|(name, limit)| {
-        let mut command = pair.consumer.program();
+        let mut command = pair.borrower.program();
         command.args(["job", "run", "--name", name, "--image", "box", "echo"]).env("TOMBOLO_DAEMON_WAIT", limit);
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         (BufReader::new(child.stderr.take().unwrap()).lines(), child)
@@ -141,10 +141,10 @@ async fn job_run_outlasts_a_restart_but_gives_up_on_a_stopped_daemon() {
     };
     says(0, "in the queue").await;
     says(1, "in the queue").await;
-    pair.consumer.stop().await.unwrap();
+    pair.borrower.stop().await.unwrap();
     says(0, "tombolo job attach hasty").await;
     says(1, "for up to 10m").await;
-    pair.consumer.start().await.unwrap();
+    pair.borrower.start().await.unwrap();
     says(1, "responding again").await;
     assert_eq!(runs[0].1.wait().await.unwrap().code(), Some(125));
 }

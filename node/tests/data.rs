@@ -20,8 +20,8 @@ async fn notes() -> Option<(Pair, String, String)> {
     let pair = Pair::new(&offer, &FAST.replace("[vfabric]\n", SETTINGS)).await;
     let file = pair.sandbox.path().join("notes.yaml");
     fs::write(&file, NOTES).unwrap();
-    let id = submit(&pair.consumer, &file).await;
-    let page = fetch(&running(&pair.consumer, &id).await).await.unwrap();
+    let id = submit(&pair.borrower, &file).await;
+    let page = fetch(&running(&pair.borrower, &id).await).await.unwrap();
     assert!(page.starts_with("written "), "{page}");
     Some((pair, id, page))
 }
@@ -31,20 +31,20 @@ fn is_kept(allocations: &Value) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn data_outlives_the_absence_of_its_customer_and_restarts_of_its_provider() {
+async fn data_outlives_the_absence_of_its_borrower_and_restarts_of_its_provider() {
     let Some((mut pair, id, page)) = notes().await else { return };
-    pair.consumer.suspend().await.unwrap();
+    pair.borrower.suspend().await.unwrap();
     // The provider no longer has a task for the pod when the contract ends.
     for _ in 0..2 {
         pair.provider.kill().await.unwrap();
         pair.provider.start().await.unwrap();
         pair.provider.until("/v1/allocations", is_kept).await.unwrap();
     }
-    pair.consumer.resume();
+    pair.borrower.resume();
     let is_back = |intent: &Value| intent["phase"] == "Running" && intent["workloads"][0]["silent"].is_null();
-    let found = ask_until(|| async { fetch(&pair.consumer.follow(&id, is_back).await.unwrap()).await.ok() }).await;
+    let found = ask_until(|| async { fetch(&pair.borrower.follow(&id, is_back).await.unwrap()).await.ok() }).await;
     assert_eq!(found, page);
-    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     pair.provider
         .until("/v1/allocations", |all| leftovers(pair.provider.id()).is_empty() && !is_kept(all))
         .await
@@ -55,17 +55,17 @@ async fn data_outlives_the_absence_of_its_customer_and_restarts_of_its_provider(
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_data_can_be_restored_or_removed_by_both_sides() {
     let Some((pair, id, page)) = notes().await else { return };
-    let deleted = pair.consumer.json(&["delete", &id, "--wait"]).await.unwrap();
+    let deleted = pair.borrower.json(&["delete", &id, "--wait"]).await.unwrap();
     assert_eq!(deleted["kept"][0]["workload"], "notes", "{deleted}");
     pair.provider.until("/v1/allocations", is_kept).await.unwrap();
-    pair.consumer.expect(&["intents", "restore", &id]).await.unwrap();
-    assert_eq!(fetch(&running(&pair.consumer, &id).await).await.unwrap(), page);
+    pair.borrower.expect(&["intents", "restore", &id]).await.unwrap();
+    assert_eq!(fetch(&running(&pair.borrower, &id).await).await.unwrap(), page);
 
     // Another one starts empty.
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     let file = pair.sandbox.path().join("notes.yaml");
-    let other = submit(&pair.consumer, &file).await;
-    assert_ne!(fetch(&running(&pair.consumer, &other).await).await.unwrap(), page);
+    let other = submit(&pair.borrower, &file).await;
+    assert_ne!(fetch(&running(&pair.borrower, &other).await).await.unwrap(), page);
 
     // The provider's operator has a command, too.
     let kept = pair.provider.until("/v1/allocations", is_kept).await.unwrap();
@@ -78,14 +78,14 @@ async fn deleted_data_can_be_restored_or_removed_by_both_sides() {
     assert_eq!(call.send().await.unwrap().status(), 403);
     pair.provider.expect(&["release", &kept, "--delete-data"]).await.unwrap();
     pair.provider.until("/v1/allocations", |all| !is_kept(all)).await.unwrap();
-    pair.consumer.expect(&["delete", &other, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &other, "--delete-data", "--wait"]).await.unwrap();
     pair.provider.until("/v1/status", |_| leftovers(pair.provider.id()).is_empty()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn volume_is_only_overwritten_on_request_and_returns_from_its_archive_or_backup() {
     let Some((pair, id, page)) = notes().await else { return };
-    let owner = &pair.consumer;
+    let owner = &pair.borrower;
     let [archive, folder, copy] =
         ["a.tgz", "new", "copy"].map(|name| pair.sandbox.path().join(name).display().to_string());
     let stored = async || {
@@ -123,20 +123,20 @@ async fn a_changed_service_keeps_its_volume_also_through_versions_that_end() {
     fs::create_dir(file.parent().unwrap()).unwrap();
     let change = async |word: &str| {
         fs::write(&file, include_str!("data/compose.yaml").replace("first", word)).unwrap();
-        submit(&pair.consumer, &file).await
+        submit(&pair.borrower, &file).await
     };
     let id = change("first").await;
     // The container runs before its program listens.
-    let page = async |id: &str| ask_until(|| async { fetch(&running(&pair.consumer, id).await).await.ok() }).await;
+    let page = async |id: &str| ask_until(|| async { fetch(&running(&pair.borrower, id).await).await.ok() }).await;
     assert_eq!(page(&id).await, "first\n");
     assert_eq!(change("second").await, id);
     assert_eq!(page(&id).await, "first\nsecond\n");
 
     change("quit").await;
-    pair.consumer.follow(&id, |intent| intent["phase"] == "Succeeded").await.unwrap();
+    pair.borrower.follow(&id, |intent| intent["phase"] == "Succeeded").await.unwrap();
     let id = change("third").await;
     assert_eq!(page(&id).await, "first\nsecond\nthird\n");
-    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
 }
@@ -150,7 +150,7 @@ async fn submit_names_the_period_that_a_provider_has_set() {
     let pair = Pair::new(&offer, &format!("{SETTINGS}[rear]\nkeep-data = \"3d\"\n")).await;
     let file = pair.sandbox.path().join("notes.yaml");
     fs::write(&file, NOTES).unwrap();
-    let submitted = pair.consumer.command(&["submit", file.to_str().unwrap()]).await.unwrap();
+    let submitted = pair.borrower.command(&["submit", file.to_str().unwrap()]).await.unwrap();
     assert!(submitted.stderr.contains("deletes a workload's data 3d after"), "{submitted:?}");
-    pair.consumer.expect(&["delete", "notes", "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", "notes", "--delete-data", "--wait"]).await.unwrap();
 }

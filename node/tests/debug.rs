@@ -37,12 +37,12 @@ async fn the_archive_has_no_secrets() {
       args: [marked-secret]
       env: { PASSWORD: marked-secret }
 ";
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "hello", spec)).await;
-    running(&pair.consumer, &id).await;
-    let token = fs::read_to_string(pair.consumer.dir().join("api.token")).unwrap();
-    let key = fs::read(pair.consumer.dir().join("node.key")).unwrap();
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "hello", spec)).await;
+    running(&pair.borrower, &id).await;
+    let token = fs::read_to_string(pair.borrower.dir().join("api.token")).unwrap();
+    let key = fs::read(pair.borrower.dir().join("node.key")).unwrap();
     let path = pair.sandbox.path().join("debug.tar.gz");
-    for node in [&pair.consumer, &pair.provider] {
+    for node in [&pair.borrower, &pair.provider] {
         let files = archive(node, &path).await;
         for name in ["about.txt", "doctor.json", "config.toml", "status.json", "log.txt", "metrics.txt"] {
             assert!(files.get(name).is_some_and(|bytes| !bytes.is_empty()), "{name} of {:?}", files.keys());
@@ -53,9 +53,9 @@ async fn the_archive_has_no_secrets() {
             }
         }
     }
-    assert!(archive(&pair.consumer, &path).await.contains_key(&format!("intents/{id}.json")));
-    let anonymous = archive_with(&pair.consumer, &path, &["--anonymous"]).await;
-    let known = [id.clone(), pair.consumer.id().to_string(), pair.provider.id().to_string()];
+    assert!(archive(&pair.borrower, &path).await.contains_key(&format!("intents/{id}.json")));
+    let anonymous = archive_with(&pair.borrower, &path, &["--anonymous"]).await;
+    let known = [id.clone(), pair.borrower.id().to_string(), pair.provider.id().to_string()];
     for (name, bytes) in &anonymous {
         let text = String::from_utf8_lossy(bytes);
         for known in &known {
@@ -65,11 +65,11 @@ async fn the_archive_has_no_secrets() {
     }
     toml::from_str::<toml::Table>(&String::from_utf8_lossy(&anonymous["config.toml"])).unwrap();
 
-    pair.consumer.suspend().await.unwrap();
-    let hanging = archive(&pair.consumer, &path).await;
-    pair.consumer.resume();
-    pair.consumer.stop().await.unwrap();
-    for files in [hanging, archive(&pair.consumer, &path).await] {
+    pair.borrower.suspend().await.unwrap();
+    let hanging = archive(&pair.borrower, &path).await;
+    pair.borrower.resume();
+    pair.borrower.stop().await.unwrap();
+    for files in [hanging, archive(&pair.borrower, &path).await] {
         let names: Vec<_> = files.keys().map(String::as_str).collect();
         assert_eq!(names, ["about.txt", "config.toml", "doctor.json", "missing.txt"]);
     }

@@ -81,7 +81,7 @@ async fn named_volume_outlasts_a_stop_and_a_replacement() {
     }
     let offer = container_offer("2", 4).replace("architecture", "storage = \"1Gi\", architecture");
     let pair = Pair::new(&offer, SETTINGS).await;
-    let node = &pair.consumer;
+    let node = &pair.borrower;
     let submit = format!("submit --name box --image {IMAGE} -m 64m -v data:/data --volume-size 8m --stop-timeout 1");
     node.expect(&words(&format!("{submit} -- busybox sleep 1d"))).await.unwrap();
     node.expect(&["exec", "box", "--", "sh", "-c", "echo kept >/data/file"]).await.unwrap();

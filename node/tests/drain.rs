@@ -11,13 +11,13 @@ fn runs_at(intent: &Value, node: &str) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drained_node_gives_its_workloads_to_others_and_offers_nothing() {
     let mut pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    let bought = submit(&pair.consumer, &page(&pair.sandbox, "bought")).await;
+    let bought = submit(&pair.borrower, &page(&pair.sandbox, "bought")).await;
     let own = submit(&pair.provider, &page(&pair.sandbox, "own")).await;
-    assert!(runs_at(&running(&pair.consumer, &bought).await, pair.provider.id()));
+    assert!(runs_at(&running(&pair.borrower, &bought).await, pair.provider.id()));
     assert!(runs_at(&running(&pair.provider, &own).await, pair.provider.id()));
     let other = format!("{FAST}{}", offer("4", "4Gi", 8));
     let other = pair.sandbox.join("other", &pair.provider, &other).await.unwrap();
-    for node in [&pair.provider, &pair.consumer] {
+    for node in [&pair.provider, &pair.borrower] {
         node.until("/v1/peers", |table| rows(table).iter().any(|one| text(one, "node") == other.id())).await.unwrap();
     }
 
@@ -25,7 +25,7 @@ async fn a_drained_node_gives_its_workloads_to_others_and_offers_nothing() {
     assert_eq!(pair.provider.get("/v1/flavours").await.unwrap(), Value::Array(Vec::new()));
     let status = pair.provider.get("/v1/status").await.unwrap();
     assert!(text(&status[0], "warning").contains("is being drained"), "{status:#}");
-    for (node, id) in [(&pair.consumer, &bought), (&pair.provider, &own)] {
+    for (node, id) in [(&pair.borrower, &bought), (&pair.provider, &own)] {
         let moved = node.follow(id, |intent| runs_at(intent, other.id())).await.unwrap();
         assert!(fetch(&moved).await.unwrap().contains(other.id()));
     }

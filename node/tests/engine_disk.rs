@@ -83,28 +83,28 @@ async fn pods_without_a_request_share_the_storage_of_their_contract() {
     if !create_image() {
         return;
     }
-    let Pair { provider, consumer, sandbox } =
+    let Pair { provider, borrower, sandbox } =
         &Pair::new(&offer_with_storage(), &format!("{SETTINGS}grace = \"1s\"")).await;
     let flavour = flavour(provider).await;
-    consumer.expect(&["discover"]).await.unwrap();
+    borrower.expect(&["discover"]).await.unwrap();
     let amounts = ["--cpu", "2", "--memory", "1Gi", "--pods", "4", "--storage", "600Mi"];
-    let contract = consumer.json(&[&["reserve", text(&flavour, "id")], &amounts[..]].concat()).await.unwrap();
+    let contract = borrower.json(&[&["reserve", text(&flavour, "id")], &amounts[..]].concat()).await.unwrap();
     let mut ids = Vec::new();
     for (name, mib) in [("small", 200), ("first", 300), ("second", 500)] {
         let file = pod(sandbox, name, IMAGE, &sparse(mib), "restartPolicy: Never");
         let args = ["submit", file.to_str().unwrap(), "--contract", text(&contract, "contract")];
-        ids.push(text(&consumer.json(&args).await.unwrap(), "id").to_owned());
+        ids.push(text(&borrower.json(&args).await.unwrap(), "id").to_owned());
     }
     let is_ended = |intent: &Value| intent.to_string().contains("combined storage limit of 600Mi");
-    consumer.until("/v1/intents", |all| rows(all).iter().any(is_ended)).await.unwrap();
-    running(consumer, &ids[0]).await;
+    borrower.until("/v1/intents", |all| rows(all).iter().any(is_ended)).await.unwrap();
+    running(borrower, &ids[0]).await;
     // The order of their measurements decides which of the large ones ends.
-    consumer
+    borrower
         .until("/v1/intents", |all| rows(all).iter().filter(|row| row["phase"] == "Running").count() == 2)
         .await
         .unwrap();
     for id in ids {
-        consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+        borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     }
 }
 

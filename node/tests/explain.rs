@@ -41,44 +41,44 @@ async fn remedies(node: &Node, id: &str) -> Vec<String> {
 async fn each_change_of_an_intent_lets_it_run() {
     let pair = Pair::new(&offer("2", "2Gi", 8), "name = \"home\"").await;
     for (at, (waits, remedy, runs)) in CASES.into_iter().enumerate() {
-        let id = submit(&pair.consumer, &intent(&pair.sandbox, &format!("intent-{at}"), &spec(waits))).await;
-        assert_eq!(remedies(&pair.consumer, &id).await[0], remedy, "{waits}");
-        let explanation = pair.consumer.expect(&["explain", &id]).await.unwrap();
+        let id = submit(&pair.borrower, &intent(&pair.sandbox, &format!("intent-{at}"), &spec(waits))).await;
+        assert_eq!(remedies(&pair.borrower, &id).await[0], remedy, "{waits}");
+        let explanation = pair.borrower.expect(&["explain", &id]).await.unwrap();
         assert!(["K8Slice", "waste", "doubt"].iter().all(|word| !explanation.contains(word)), "{explanation}");
         let changed = intent(&pair.sandbox, &format!("intent-{at}"), &spec(runs));
-        let same = pair.consumer.expect(&["submit", "--replace", changed.to_str().unwrap()]).await.unwrap();
+        let same = pair.borrower.expect(&["submit", "--replace", changed.to_str().unwrap()]).await.unwrap();
         assert_eq!(same.trim(), id, "{waits}");
-        running(&pair.consumer, &id).await;
-        pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+        running(&pair.borrower, &id).await;
+        pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn remedies_outside_of_the_intent_are_named() {
     let mut pair = Pair::new(&offer("500m", "4Gi", 8), &format!("name = \"home\"\n{FAST}")).await;
-    let first = submit(&pair.consumer, &page(&pair.sandbox, "first")).await;
-    running(&pair.consumer, &first).await;
-    let explanation = pair.consumer.expect(&["explain", &first]).await.unwrap();
+    let first = submit(&pair.borrower, &page(&pair.sandbox, "first")).await;
+    running(&pair.borrower, &first).await;
+    let explanation = pair.borrower.expect(&["explain", &first]).await.unwrap();
     assert!(explanation.contains("runs on home"), "{explanation}");
     assert!(explanation.contains("needs runtime=wasm, cpu>="), "{explanation}");
 
-    let second = submit(&pair.consumer, &pages(&pair.sandbox, "second", 1)).await;
+    let second = submit(&pair.borrower, &pages(&pair.sandbox, "second", 1)).await;
     let wait = "wait: the workload will start when other workloads have released enough capacity on home";
-    assert_eq!(remedies(&pair.consumer, &second).await, [wait]);
-    pair.consumer.expect(&["delete", &first]).await.unwrap();
-    running(&pair.consumer, &second).await;
+    assert_eq!(remedies(&pair.borrower, &second).await, [wait]);
+    pair.borrower.expect(&["delete", &first]).await.unwrap();
+    running(&pair.borrower, &second).await;
 
     let uses = format!("{}  uses: [{{ name: db, service: postgres }}]\n", spec(""));
-    let third = submit(&pair.consumer, &intent(&pair.sandbox, "third", &uses)).await;
+    let third = submit(&pair.borrower, &intent(&pair.sandbox, "third", &uses)).await;
     let service = "offer the service 'postgres' from a node that can connect to it: `tombolo flavours offer FILE`";
-    let found = remedies(&pair.consumer, &third).await;
+    let found = remedies(&pair.borrower, &third).await;
     assert!(found.iter().any(|remedy| remedy == service), "{found:?}");
     pair.stop().await;
-    pair.consumer.start().await.unwrap();
-    let alone = remedies(&pair.consumer, &third).await;
+    pair.borrower.start().await.unwrap();
+    let alone = remedies(&pair.borrower, &third).await;
     let node = "add a node with more capacity: run `tombolo domain invite` to invite it";
     assert!(alone.iter().any(|remedy| remedy == node), "{alone:?}");
-    let named: Value = pair.consumer.json(&["explain", "third"]).await.unwrap();
+    let named: Value = pair.borrower.json(&["explain", "third"]).await.unwrap();
     assert_eq!(text(&named, "id"), third);
 }
 
@@ -100,11 +100,11 @@ async fn a_partner_that_has_suspended_this_domain_is_named() {
 async fn an_intent_names_the_condition_that_no_provider_meets() {
     let pair = Pair::new(&offer("2", "2Gi", 8), "name = \"home\"").await;
     let file = intent(&pair.sandbox, "far", &format!("{}  where: {{ location: FR }}\n  wait: 1h\n", spec("")));
-    let id = submit(&pair.consumer, &file).await;
+    let id = submit(&pair.borrower, &file).await;
     let is_surveyed = |intent: &Value| intent["problem"].as_str().is_some_and(|problem| !problem.contains(" free "));
-    let waiting = pair.consumer.follow(&id, is_surveyed).await.unwrap();
+    let waiting = pair.borrower.follow(&id, is_surveyed).await.unwrap();
     let reason = "home isn't in FR (change `where.location`)";
     assert_eq!(waiting["problem"], format!("no provider can run web: {reason}"));
-    let explanation = pair.consumer.expect(&["explain", &id]).await.unwrap();
+    let explanation = pair.borrower.expect(&["explain", &id]).await.unwrap();
     assert!(explanation.contains(reason), "{explanation}");
 }

@@ -9,9 +9,9 @@ use serde_json::Value;
 /// When the process is killed, by the intent's progress.
 #[derive(Debug, Clone, Copy)]
 enum Moment {
-    /// The consumer has accepted the intent; nothing more is known.
+    /// The borrower has accepted the intent; nothing more is known.
     Submitted,
-    /// The consumer has recorded this step.
+    /// The borrower has recorded this step.
     Step(u64),
     /// The intent is in this phase.
     Phase(&'static str),
@@ -51,7 +51,7 @@ impl Moment {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Victim {
-    Consumer,
+    Borrower,
     Provider,
 }
 
@@ -59,13 +59,13 @@ async fn kill_at_each_moment(victim: Victim) {
     let mut pair = Pair::new(&offer("4", "4Gi", 32), FAST).await;
     let base = available(&pair.provider).await;
     for (at, &moment) in MOMENTS.iter().enumerate() {
-        let id = submit(&pair.consumer, &page(&pair.sandbox, &format!("page-{at}"))).await;
-        pair.consumer.follow(&id, |intent| moment.has_come(intent)).await.unwrap();
+        let id = submit(&pair.borrower, &page(&pair.sandbox, &format!("page-{at}"))).await;
+        pair.borrower.follow(&id, |intent| moment.has_come(intent)).await.unwrap();
         if matches!(moment, Moment::Deleting) {
-            pair.consumer.expect(&["delete", &id]).await.unwrap();
+            pair.borrower.expect(&["delete", &id]).await.unwrap();
         }
         let killed = match victim {
-            Victim::Consumer => &mut pair.consumer,
+            Victim::Borrower => &mut pair.borrower,
             Victim::Provider => &mut pair.provider,
         };
         killed.kill().await.unwrap();
@@ -73,13 +73,13 @@ async fn kill_at_each_moment(victim: Victim) {
 
         if !matches!(moment, Moment::Deleting) {
             runs_again(&pair, &id, moment).await;
-            pair.consumer.expect(&["delete", &id]).await.unwrap();
+            pair.borrower.expect(&["delete", &id]).await.unwrap();
         }
-        // A consumer that was killed after the end of the deletion knows nothing of the intent.
+        // A borrower that was killed after the end of the deletion knows nothing of the intent.
         let is_deleted = |intent: &Value| intent["phase"] == "Deleted" || intent["reason"] == "NotFound";
-        let deleted = pair.consumer.follow(&id, is_deleted).await;
+        let deleted = pair.borrower.follow(&id, is_deleted).await;
         deleted.unwrap_or_else(|error| panic!("{victim:?} at {moment:?}: {error:#}"));
-        support::released(&pair.consumer).await;
+        support::released(&pair.borrower).await;
         support::released(&pair.provider).await;
         support::restored(&pair.provider, &base).await;
     }
@@ -94,10 +94,10 @@ async fn runs_again(pair: &Pair, id: &str, moment: Moment) {
         let mut timer = tokio::time::interval(std::time::Duration::from_millis(50));
         loop {
             timer.tick().await;
-            let intent = pair.consumer.follow(id, has_result).await.unwrap();
-            assert_eq!(intent["phase"], "Running", "{moment:?}: {intent:#}\n{}", pair.consumer.log());
+            let intent = pair.borrower.follow(id, has_result).await.unwrap();
+            assert_eq!(intent["phase"], "Running", "{moment:?}: {intent:#}\n{}", pair.borrower.log());
             let page = fetch(&intent).await;
-            let ours = live_contracts(&pair.consumer).await;
+            let ours = live_contracts(&pair.borrower).await;
             let theirs = live_contracts(&pair.provider).await;
             seen = format!("page {page:?}, consumer {ours:?}, provider {theirs:?}, intent {intent:#}");
             if page.is_ok_and(|page| page.contains(pair.provider.id())) && ours.len() == 1 && ours == theirs {
@@ -107,12 +107,12 @@ async fn runs_again(pair: &Pair, id: &str, moment: Moment) {
     };
     let patience = std::time::Duration::from_secs(60);
     let result = tokio::time::timeout(patience, waiting).await;
-    result.unwrap_or_else(|_| panic!("{moment:?}: the intent does not run again: {seen}\n{}", pair.consumer.log()));
+    result.unwrap_or_else(|_| panic!("{moment:?}: the intent does not run again: {seen}\n{}", pair.borrower.log()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_consumer_killed_at_any_moment_loses_no_contract_and_runs_its_intent() {
-    kill_at_each_moment(Victim::Consumer).await;
+async fn a_borrower_killed_at_any_moment_loses_no_contract_and_runs_its_intent() {
+    kill_at_each_moment(Victim::Borrower).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,19 +124,19 @@ async fn a_provider_killed_at_any_moment_loses_no_contract_and_runs_the_workload
 async fn the_contract_of_a_running_workload_outlives_a_crash_of_either_party() {
     // The default lease leaves enough time for a restart, even on a busy machine.
     let mut pair = Pair::new(&offer("4", "4Gi", 32), "[transport]\nping-every = \"1s\"\nredial-most = \"500ms\"").await;
-    let id = submit(&pair.consumer, &page(&pair.sandbox, "page")).await;
-    running(&pair.consumer, &id).await;
-    let agreed = live_contracts(&pair.consumer).await;
+    let id = submit(&pair.borrower, &page(&pair.sandbox, "page")).await;
+    running(&pair.borrower, &id).await;
+    let agreed = live_contracts(&pair.borrower).await;
     assert_eq!(agreed.len(), 1);
-    for victim in [Victim::Consumer, Victim::Provider] {
+    for victim in [Victim::Borrower, Victim::Provider] {
         let killed = match victim {
-            Victim::Consumer => &mut pair.consumer,
+            Victim::Borrower => &mut pair.borrower,
             Victim::Provider => &mut pair.provider,
         };
         killed.kill().await.unwrap();
         killed.start().await.unwrap();
         runs_again(&pair, &id, Moment::Running).await;
-        assert_eq!(live_contracts(&pair.consumer).await, agreed, "{victim:?}");
+        assert_eq!(live_contracts(&pair.borrower).await, agreed, "{victim:?}");
     }
     pair.audited().await;
 }
@@ -149,38 +149,38 @@ async fn an_intent_moves_if_its_provider_stays_dead() {
     let mut one = sandbox.join("one", &founder, &settings).await.unwrap();
     let mut two = sandbox.join("two", &founder, &settings).await.unwrap();
     let base = available(&one).await;
-    let consumer = sandbox.join("consumer", &founder, FAST).await.unwrap();
+    let borrower = sandbox.join("consumer", &founder, FAST).await.unwrap();
     for provider in [&one, &two] {
         let knows = |table: &Value| support::rows(table).iter().any(|peer| text(peer, "node") == provider.id());
-        consumer.until("/v1/peers", knows).await.unwrap();
+        borrower.until("/v1/peers", knows).await.unwrap();
     }
-    let id = submit(&consumer, &page(&sandbox, "page")).await;
-    let first = running(&consumer, &id).await;
+    let id = submit(&borrower, &page(&sandbox, "page")).await;
+    let first = running(&borrower, &id).await;
     let (killed, other) =
         if fetch(&first).await.unwrap().contains(one.id()) { (&mut one, &mut two) } else { (&mut two, &mut one) };
     killed.kill().await.unwrap();
 
     let elsewhere = |intent: &Value| intent["phase"] == "Running" && intent["workloads"][0]["node"] == other.id();
-    let second = consumer.follow(&id, elsewhere).await.unwrap();
+    let second = borrower.follow(&id, elsewhere).await.unwrap();
     assert!(fetch(&second).await.unwrap().contains(other.id()));
-    assert_eq!(live_contracts(&consumer).await, live_contracts(other).await);
+    assert_eq!(live_contracts(&borrower).await, live_contracts(other).await);
 
     // The restarted provider finds that it has lost the contract, and releases the capacity.
     killed.start().await.unwrap();
     support::released(killed).await;
     support::restored(killed, &base).await;
-    consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     assert_eq!(available(other).await, base);
     founder.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_consumer_that_stays_dead_gives_the_capacity_back_after_its_time_without_contact() {
+async fn a_borrower_that_stays_dead_gives_the_capacity_back_after_its_time_without_contact() {
     let mut pair = Pair::new(&offer("4", "4Gi", 32), &support::lasting(FAST, "5s")).await;
     let base = available(&pair.provider).await;
-    let id = submit(&pair.consumer, &page(&pair.sandbox, "page")).await;
-    running(&pair.consumer, &id).await;
-    pair.consumer.kill().await.unwrap();
+    let id = submit(&pair.borrower, &page(&pair.sandbox, "page")).await;
+    running(&pair.borrower, &id).await;
+    pair.borrower.kill().await.unwrap();
     support::released(&pair.provider).await;
     support::restored(&pair.provider, &base).await;
     let lost = pair.provider.get("/v1/contracts").await.unwrap();

@@ -11,7 +11,7 @@ use crate::{
 async fn submit_names_the_provider_the_price_and_the_address_in_a_few_lines() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
     let file = page(&pair.sandbox, "page");
-    let printed = pair.consumer.expect(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
+    let printed = pair.borrower.expect(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
     let lines: Vec<_> = printed.lines().collect();
     let [_id, "found 1 offer", contract, running, _page, address] = lines[..] else { panic!("{printed}") };
     assert!(contract.starts_with("web: contract with "), "{printed}");
@@ -20,14 +20,14 @@ async fn submit_names_the_provider_the_price_and_the_address_in_a_few_lines() {
     let address = address.strip_prefix("web http ").unwrap();
     assert!(reqwest::get(address).await.unwrap().text().await.unwrap().starts_with("hello from"));
 
-    let table = pair.consumer.expect(&["intents", "list"]).await.unwrap();
+    let table = pair.borrower.expect(&["intents", "list"]).await.unwrap();
     let row: Vec<_> = table.lines().nth(1).unwrap().split_whitespace().collect();
     assert!(matches!(row[..], [_, "page", "Running", "running", "1/1", _, shown] if shown == address), "{table}");
 
     let spec =
         "  wait: 0s\n  workloads: [{ name: web, wasm: 'example:hello', resources: { cpu: 64, memory: 64Mi } }]\n";
     let file = intent(&pair.sandbox, "large", spec);
-    let output = pair.consumer.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
+    let output = pair.borrower.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
     refused(&output, 1, &["large failed", "64"]);
     assert!(output.stderr.contains("tombolo explain large"), "{output:?}");
     assert!(!output.stderr.contains("K8Slice"), "{output:?}");
@@ -40,7 +40,7 @@ async fn an_image_runs_without_a_file_and_its_options_can_become_one() {
         return;
     }
     let pair = Pair::new(&container_offer("2", 8), SETTINGS).await;
-    let node = &pair.consumer;
+    let node = &pair.borrower;
     let line = |options: &[&'static str], program: &[&'static str]| {
         [&["submit", "--image", IMAGE, "--memory", "64Mi", "--port", "80"], options, &["--"], program].concat()
     };

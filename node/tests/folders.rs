@@ -87,28 +87,28 @@ async fn a_provider_in_another_domain_keeps_a_folder_until_its_owner_deletes_it(
 async fn a_published_folder_of_many_files_is_mounted_fetched_and_removed() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
     let folder = pictures(&pair.sandbox, "pictures", 10);
-    pair.consumer.expect(&["library", "publish", "pictures:1", folder.to_str().unwrap()]).await.unwrap();
-    assert_eq!(read(&pair.sandbox, &pair.consumer, "library.internal/pictures:1", "cats/299").await, "pictures 299");
+    pair.borrower.expect(&["library", "publish", "pictures:1", folder.to_str().unwrap()]).await.unwrap();
+    assert_eq!(read(&pair.sandbox, &pair.borrower, "library.internal/pictures:1", "cats/299").await, "pictures 299");
 
     let copy = pair.sandbox.path().join("copy");
-    pair.consumer.expect(&["library", "fetch", "pictures:1", "--to", copy.to_str().unwrap()]).await.unwrap();
+    pair.borrower.expect(&["library", "fetch", "pictures:1", "--to", copy.to_str().unwrap()]).await.unwrap();
     assert_eq!(fs::read_dir(copy.join("cats")).unwrap().count(), 300);
     assert_eq!(fs::read(copy.join("cats/12")).unwrap(), fs::read(folder.join("cats/12")).unwrap());
 
     until_idle(&pair.provider).await;
     assert_eq!(kept(&pair.provider).await, ["pictures"]);
-    pair.consumer.expect(&["library", "remove", "pictures:1"]).await.unwrap();
+    pair.borrower.expect(&["library", "remove", "pictures:1"]).await.unwrap();
     assert!(kept(&pair.provider).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn freeing_the_caches_spares_what_a_command_or_a_job_needs() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    read(&pair.sandbox, &pair.consumer, pictures(&pair.sandbox, "unused", 10), "cats/1").await;
+    read(&pair.sandbox, &pair.borrower, pictures(&pair.sandbox, "unused", 10), "cats/1").await;
     let mount = format!("--mount=/data={}", pictures(&pair.sandbox, "needed", 10).display());
     let program = pair.sandbox.path().join("batch.wasm");
     let job = ["job", "run", "--cpu=100m", "--memory=64Mi", &mount, "--", program.to_str().unwrap()];
-    pair.consumer.expect(&job).await.unwrap();
+    pair.borrower.expect(&job).await.unwrap();
 
     let installations = pair.sandbox.path().join("tombolo/packages");
     let locks = ["busy", "idle"].map(|name| {
@@ -118,10 +118,10 @@ async fn freeing_the_caches_spares_what_a_command_or_a_job_needs() {
     locks[0].lock().unwrap();
 
     let mut free = std::process::Command::new(env!("CARGO_BIN_EXE_tombolo"));
-    free.args(["cache", "--free"]).env("TOMBOLO_DATA_DIR", pair.consumer.dir());
+    free.args(["cache", "--free"]).env("TOMBOLO_DATA_DIR", pair.borrower.dir());
     assert!(free.env("XDG_CACHE_HOME", pair.sandbox.path()).output().unwrap().status.success());
     assert_eq!(["busy", "idle"].map(|name| installations.join(name).exists()), [true, false]);
-    let folders = kept(&pair.consumer).await;
+    let folders = kept(&pair.borrower).await;
     assert!(folders.contains(&"needed".to_owned()), "{folders:?}");
     assert!(!folders.contains(&"unused".to_owned()), "{folders:?}");
 }
@@ -134,33 +134,33 @@ async fn the_folder_that_was_used_longest_ago_gives_way() {
     // Each folder takes 12 MB: once in archives, and once unpacked.
     provider.configure("[library]\nsize = \"32Mi\"\n").unwrap();
     provider.start().await.unwrap();
-    pair.consumer.wait_for_peer(&provider).await.unwrap();
+    pair.borrower.wait_for_peer(&provider).await.unwrap();
 
     let [first, second, third] = ["first", "second", "third"].map(|name| pictures(&pair.sandbox, name, 20_000));
     for folder in [&first, &second, &first, &third] {
-        read(&pair.sandbox, &pair.consumer, folder, "cats/1").await;
+        read(&pair.sandbox, &pair.borrower, folder, "cats/1").await;
         until_idle(&provider).await;
     }
     assert_eq!(kept(&provider).await, ["first", "third"]);
-    let deleted = pair.consumer.json(&["library", "forget", second.to_str().unwrap()]).await.unwrap();
+    let deleted = pair.borrower.json(&["library", "forget", second.to_str().unwrap()]).await.unwrap();
     assert_eq!([&deleted["deletedCopies"], &deleted["pendingCopies"]], [1, 0]);
 
     provider.expect(&["library", "forget", "--all"]).await.unwrap();
     assert_eq!(library_bytes(&provider), 0);
-    assert_eq!(read(&pair.sandbox, &pair.consumer, &third, "cats/2").await, "third 2");
+    assert_eq!(read(&pair.sandbox, &pair.borrower, &third, "cats/2").await, "third 2");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn knowing_the_digest_of_a_kept_folder_gives_another_customer_nothing() {
+async fn knowing_the_digest_of_a_kept_folder_gives_another_borrower_nothing() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
     let folder = pictures(&pair.sandbox, "pictures", 1000);
-    read(&pair.sandbox, &pair.consumer, &folder, "cats/1").await;
+    read(&pair.sandbox, &pair.borrower, &folder, "cats/1").await;
 
-    // The other customer has the manifest, but not the archive.
+    // The other borrower has the manifest, but not the archive.
     let other = pair.sandbox.join("other", &pair.provider, FAST).await.unwrap();
     other.expect(&["library", "publish", "stolen:1", folder.to_str().unwrap()]).await.unwrap();
-    pair.consumer.expect(&["library", "publish", "stolen:1", folder.to_str().unwrap()]).await.unwrap();
-    read(&pair.sandbox, &pair.consumer, "library.internal/stolen:1", "cats/1").await;
+    pair.borrower.expect(&["library", "publish", "stolen:1", folder.to_str().unwrap()]).await.unwrap();
+    read(&pair.sandbox, &pair.borrower, "library.internal/stolen:1", "cats/1").await;
     for blob in fs::read_dir(other.dir().join("library/blobs")).unwrap().flatten() {
         if blob.metadata().unwrap().len() > 100_000 {
             fs::remove_file(blob.path()).unwrap();
@@ -185,16 +185,16 @@ async fn a_job_runs_where_its_data_set_is_and_links_in_it_lead_nowhere_else() {
     symlink(&secret, folder.join("absolute")).unwrap();
     symlink("../secret", folder.join("relative")).unwrap();
     let settings = format!("{FAST}[runtime]\ndata-sets = [\"cats={}\"]\n{}", folder.display(), offer("4", "4Gi", 8));
-    let lender = pair.sandbox.join("lender", &pair.provider, &settings).await.unwrap();
+    let provider = pair.sandbox.join("lender", &pair.provider, &settings).await.unwrap();
 
-    assert_eq!(read(&pair.sandbox, &pair.consumer, "data:cats", "cats/3").await, "pictures 3");
-    assert_eq!(library_bytes(&lender), 0);
-    for link in ["absolute", "relative"] {
-        let output = try_reading(&pair.sandbox, &pair.consumer, "data:cats", link).await;
+    assert_eq!(read(&pair.sandbox, &pair.borrower, "data:cats", "cats/3").await, "pictures 3");
+    assert_eq!(library_bytes(&provider), 0);
+    for symlink_path in ["absolute", "relative"] {
+        let output = try_reading(&pair.sandbox, &pair.borrower, "data:cats", symlink_path).await;
         assert_ne!(output.code, Some(0), "{output:?}");
         assert!(!output.stdout.contains("private"));
     }
-    let output = try_reading(&pair.sandbox, &pair.consumer, "./missing", "a").await;
+    let output = try_reading(&pair.sandbox, &pair.borrower, "./missing", "a").await;
     refused(&output, 125, &["there is no './missing'", "data:NAME"]);
 }
 
@@ -208,7 +208,7 @@ async fn mounts_that_no_engine_could_create_are_refused_at_once() {
         (["/data", "/data/dogs"], "has no dogs"),
     ] {
         let [first, second] = targets.map(|target| format!("--mount={target}={}:ro", folder.display()));
-        let output = pair.consumer.command(&["job", "run", &first, &second, "--", "true"]).await.unwrap();
+        let output = pair.borrower.command(&["job", "run", &first, &second, "--", "true"]).await.unwrap();
         assert!(output.stderr.contains(text), "{output:?}");
     }
 }
@@ -233,7 +233,7 @@ async fn files_keep_their_times_and_a_large_one_is_stored_once() {
         for name in ["large", "small"] {
             fs::File::open(Path::new(&folder).join(name)).unwrap().set_modified(time).unwrap();
         }
-        read(&pair.sandbox, &pair.consumer, &folder, "small").await;
+        read(&pair.sandbox, &pair.borrower, &folder, "small").await;
         until_idle(&pair.provider).await;
         let kept = pair.provider.get("/v1/library/folders").await.unwrap();
         let tree = pair.provider.dir().join("library/files").join(text(&rows(&kept)[0], "digest"));
@@ -248,7 +248,7 @@ async fn files_keep_their_times_and_a_large_one_is_stored_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_that_cannot_fit_is_refused_before_it_is_sent_and_the_remedy_works() {
     let pair = Pair::new(&offer("4", "4Gi", 8), &format!("{FAST}[library]\nsize = \"16Mi\"\n")).await;
-    let node = &pair.consumer;
+    let node = &pair.borrower;
     let output = try_reading(&pair.sandbox, node, &large(&pair.sandbox, "huge", 17), "small").await;
     refused(&output, 125, &["17.0 MiB", "16.0 MiB"]);
     assert_eq!(library_bytes(node), 0);

@@ -17,11 +17,11 @@ async fn call(node: &tombolo::sandbox::Node, method: Method, path: &str, body: V
 #[tokio::test(flavor = "multi_thread")]
 async fn empty_names_are_refused() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
-    let id = submit(consumer, &page(&pair.sandbox, "hello")).await;
-    running(consumer, &id).await;
-    let contracts = support::live_contracts(consumer).await;
+    let id = submit(borrower, &page(&pair.sandbox, "hello")).await;
+    running(borrower, &id).await;
+    let contracts = support::live_contracts(borrower).await;
     let ours = flavour(provider).await;
     let file = page(&pair.sandbox, "other");
     for empty in ["", " "] {
@@ -37,7 +37,7 @@ async fn empty_names_are_refused() {
             &["reserve", text(&ours, "id"), "--provider", empty],
             &["submit", file.to_str().unwrap(), "--contract", empty],
         ] {
-            refused(&consumer.command(args).await.unwrap(), 1, &["empty"]);
+            refused(&borrower.command(args).await.unwrap(), 1, &["empty"]);
         }
         for args in [&["flavours", "withdraw", empty][..], &["domain", "remove", empty]] {
             refused(&provider.command(args).await.unwrap(), 1, &["empty"]);
@@ -49,48 +49,48 @@ async fn empty_names_are_refused() {
         (Method::POST, "/v1/contracts/%20/renew"),
         (Method::POST, "/v1/release"),
     ] {
-        let (status, problem) = call(consumer, method, path, json!({ "id": "" })).await;
+        let (status, problem) = call(borrower, method, path, json!({ "id": "" })).await;
         assert_eq!((status, &problem["reason"]), (404, &json!("NotFound")), "{path}: {problem}");
     }
-    assert_eq!(consumer.get(&format!("/v1/intents/{id}")).await.unwrap()["phase"], "Running");
-    assert_eq!(support::live_contracts(consumer).await, contracts);
+    assert_eq!(borrower.get(&format!("/v1/intents/{id}")).await.unwrap()["phase"], "Running");
+    assert_eq!(support::live_contracts(borrower).await, contracts);
     assert_eq!(flavour(provider).await["id"], ours["id"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_command_takes_the_ids_that_tables_print() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
-    let id = submit(consumer, &page(&pair.sandbox, "hello")).await;
-    running(consumer, &id).await;
+    let id = submit(borrower, &page(&pair.sandbox, "hello")).await;
+    running(borrower, &id).await;
 
-    let table = consumer.expect(&["intents"]).await.unwrap();
+    let table = borrower.expect(&["intents"]).await.unwrap();
     let short = table.lines().nth(1).unwrap().split_whitespace().next().unwrap();
     assert!(short.len() == 12, "{table}");
     assert!(id.starts_with(short), "{table}");
-    assert_eq!(consumer.json(&["intents", "show", short]).await.unwrap()["id"], id.as_str());
+    assert_eq!(borrower.json(&["intents", "show", short]).await.unwrap()["id"], id.as_str());
 
     // The table of allocations prints the start of a contract's id.
-    let allocations = consumer.expect(&["allocations"]).await.unwrap();
-    let contract = support::live_contracts(consumer).await[0].0.clone();
+    let allocations = borrower.expect(&["allocations"]).await.unwrap();
+    let contract = support::live_contracts(borrower).await[0].0.clone();
     assert!(allocations.contains(&contract[..12]), "{allocations}");
-    assert_eq!(consumer.json(&["renew", &contract[..12]]).await.unwrap()["contract"], contract.as_str());
+    assert_eq!(borrower.json(&["renew", &contract[..12]]).await.unwrap()["contract"], contract.as_str());
 
     // Identify the flavour by the start of its id and the provider by the end of its id, as the table of candidates
     // shows them.
-    consumer.json(&["discover"]).await.unwrap();
-    let candidates = consumer.expect(&["candidates"]).await.unwrap();
+    borrower.json(&["discover"]).await.unwrap();
+    let candidates = borrower.expect(&["candidates"]).await.unwrap();
     let seller = candidates.split_whitespace().find(|word| word.starts_with('…')).unwrap();
     let ours = flavour(provider).await;
     let args = ["reserve", &text(&ours, "id")[..12], "--provider", seller, "--cpu", "1", "--memory", "64Mi", "--hold"];
-    let held = consumer.json(&args).await.unwrap();
-    consumer.json(&["release", &text(&held, "reservation")[..12]]).await.unwrap();
+    let held = borrower.json(&args).await.unwrap();
+    borrower.json(&["release", &text(&held, "reservation")[..12]]).await.unwrap();
 
-    consumer.expect(&["delete", short, "--wait"]).await.unwrap();
-    let member = &consumer.id()[consumer.id().len() - 8..];
+    borrower.expect(&["delete", short, "--wait"]).await.unwrap();
+    let member = &borrower.id()[borrower.id().len() - 8..];
     let removed = provider.json(&["domain", "remove", member]).await.unwrap();
-    assert_eq!(removed, json!({ "node": consumer.id(), "removed": true }));
+    assert_eq!(removed, json!({ "node": borrower.id(), "removed": true }));
 }
 
 #[tokio::test(flavor = "multi_thread")]

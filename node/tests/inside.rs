@@ -16,13 +16,13 @@ use crate::{
     support::{Pair, intent, live_contracts, offer, page, refused, running, submit},
 };
 
-/// Runs the container `box`, with a file of the library at `/models`, for the consumer or for the provider itself.
+/// Runs the container `box`, with a file of the library at `/models`, for the borrower or for the provider itself.
 async fn with_box(is_local: bool, check: impl AsyncFnOnce(&Pair, &Node)) {
     if !create_image() {
         return;
     }
     let pair = Pair::new(&container_offer("2", 8), SETTINGS).await;
-    let owner = if is_local { &pair.provider } else { &pair.consumer };
+    let owner = if is_local { &pair.provider } else { &pair.borrower };
     let model = pair.sandbox.path().join("model");
     fs::write(&model, "weights").unwrap();
     owner.expect(&["library", "publish", "heart:1", model.to_str().unwrap()]).await.unwrap();
@@ -161,8 +161,8 @@ async fn restart_gives_a_new_container_under_the_same_contract() {
 #[tokio::test(flavor = "multi_thread")]
 async fn components_refuse_commands_and_copies() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    running(&pair.consumer, &submit(&pair.consumer, &page(&pair.sandbox, "box")).await).await;
-    refused(&shell(&pair.consumer, "true").await, 125, &["'web' is not a container"]);
+    running(&pair.borrower, &submit(&pair.borrower, &page(&pair.sandbox, "box")).await).await;
+    refused(&shell(&pair.borrower, "true").await, 125, &["'web' is not a container"]);
     let copy = ["cp", "box:/etc", pair.sandbox.path().to_str().unwrap()];
-    refused(&pair.consumer.command(&copy).await.unwrap(), 1, &["'web' is not a container"]);
+    refused(&pair.borrower.command(&copy).await.unwrap(), 1, &["'web' is not a container"]);
 }

@@ -123,9 +123,9 @@ async fn a_script_of_the_interconnect_works_from_planning_to_tear_down() {
     op1.done("/auth/federator/partner/zone/register", zones(&["edge-zone-1", "edge-zone-2"])).await;
     let ours = op1.fetch("/auth/federation/partner/zone/show").await;
     let theirs = op2.fetch("/auth/federation/self/zone/show").await;
-    for (consumer, provider) in rows(&ours).iter().zip(rows(&theirs)) {
-        assert_eq!((&consumer["Registered"], &provider["Registered"]), (&json!(true), &json!(true)));
-        assert_eq!(consumer["revision"], provider["revision"], "both sides show the same request number");
+    for (borrower, provider) in rows(&ours).iter().zip(rows(&theirs)) {
+        assert_eq!((&borrower["Registered"], &provider["Registered"]), (&json!(true), &json!(true)));
+        assert_eq!(borrower["revision"], provider["revision"], "both sides show the same request number");
     }
 
     // The partner receives changed attributes, and zones that are shared later.

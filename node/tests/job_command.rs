@@ -99,5 +99,5 @@ async fn node_buys_nothing_above_its_own_maximum_price() {
     let output = finish(lab.run("--wait 5s --max-price 9EUR/h", "true")).await;
     assert_eq!(output.code, Some(125), "{output:?}");
     assert!(output.stderr.contains("rear.max-price"), "{output:?}");
-    assert_eq!(lab.pair.consumer.json(&["contracts"]).await.unwrap(), serde_json::json!([]));
+    assert_eq!(lab.pair.borrower.json(&["contracts"]).await.unwrap(), serde_json::json!([]));
 }

@@ -25,15 +25,15 @@ async fn task_saves_its_work_when_its_provider_is_drained_and_when_its_job_is_st
     lab.pair.provider.expect(&["node", "drain", "--end"]).await.unwrap();
     assert_eq!(lines.next_line().await.unwrap().as_deref(), Some("run xx of attempt 1"));
 
-    lab.pair.consumer.expect(&["job", "stop", "batch"]).await.unwrap();
+    lab.pair.borrower.expect(&["job", "stop", "batch"]).await.unwrap();
     assert!(!child.wait().await.unwrap().success());
     assert!(lab.read("results/model") == "xx\n".repeat(99_999));
     for command in [&["intents"][..], &["job", "list"], &["intents", "show", "batch"], &["explain", "batch"]] {
-        let shown = lab.pair.consumer.expect(command).await.unwrap().to_lowercase();
+        let shown = lab.pair.borrower.expect(command).await.unwrap().to_lowercase();
         assert!(shown.contains("stopped"), "{shown}");
         assert!(!shown.contains("failed"), "{shown}");
     }
-    assert_eq!(lab.pair.consumer.get("/v1/intents/batch").await.unwrap()["phase"], "Failed");
+    assert_eq!(lab.pair.borrower.get("/v1/intents/batch").await.unwrap()["phase"], "Failed");
     let output = finish(lab.program(&["job", "retry", "batch"])).await;
     assert_eq!(output.code, Some(0), "{output:?}");
     restored(&lab.pair.provider, &before).await;

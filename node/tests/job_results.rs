@@ -35,17 +35,17 @@ async fn lost_result_is_an_error_until_a_retry_computes_it_again() {
         bytes[600] ^= 1;
         fs::write(file, bytes).unwrap();
     }
-    lab.pair.consumer.kill().await.unwrap();
-    fs::remove_dir_all(lab.pair.consumer.dir()).unwrap();
+    lab.pair.borrower.kill().await.unwrap();
+    fs::remove_dir_all(lab.pair.borrower.dir()).unwrap();
     assert_eq!(finish(lab.program(&["restore", "../copy"])).await.code, Some(0));
-    lab.pair.consumer.start().await.unwrap();
+    lab.pair.borrower.start().await.unwrap();
     for (command, code) in [("show", 1), ("wait", 125), ("logs", 1), ("attach", 125), ("fetch", 1)] {
         let output = finish(lab.program(&["job", command, "batch"])).await;
         assert!(output.code == Some(code), "{output:?}");
         assert!(output.stderr.contains("(1, 2) are missing or damaged"), "{output:?}");
     }
     assert_eq!(lab.read("results/3/stdout"), "c\n");
-    let refusal = lab.pair.consumer.get("/v1/intents/batch/download").await.unwrap();
+    let refusal = lab.pair.borrower.get("/v1/intents/batch/download").await.unwrap();
     assert!(text(&refusal, "detail").contains("missing or damaged"), "{refusal}");
     let output = finish(lab.program(&["job", "retry", "batch"])).await;
     assert_eq!((output.code, &*output.stdout), (Some(0), "a\nb\n"), "{output:?}");
@@ -77,18 +77,18 @@ async fn tasks_have_their_values_before_they_have_results() {
     let script = "[ {x} = a ] || exec busybox sleep 600";
     finish(lab.run("--detach --each x=a,b,c --each y=1 --at-once 1", script)).await;
     lab.until(|tasks| tasks["succeeded"] == 1 && tasks["running"][0]["task"] == 2).await;
-    let page = lab.pair.consumer.get("/v1/intents/batch/tasks").await.unwrap();
+    let page = lab.pair.borrower.get("/v1/intents/batch/tasks").await.unwrap();
     let tasks: Vec<_> = rows(&page["tasks"]).iter().map(|row| (text(row, "state"), text(row, "value"))).collect();
     assert_eq!(tasks, [("running", "b 1"), ("succeeded", "a 1"), ("pending", "c 1")]);
     assert_eq!(page["tasks"][1]["result"]["value"], "a 1");
-    lab.pair.consumer.expect(&["delete", "batch", "--wait"]).await.unwrap();
+    lab.pair.borrower.expect(&["delete", "batch", "--wait"]).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn event_of_a_failed_job_names_it_once() {
     let Some(lab) = Lab::new(SETTINGS).await else { return };
     finish(lab.run("", "exit 3")).await;
-    let events = lab.pair.consumer.get("/v1/intents/batch/events").await.unwrap();
+    let events = lab.pair.borrower.get("/v1/intents/batch/events").await.unwrap();
     let failure = rows(&events).iter().find(|row| row["kind"] == "failed").unwrap();
     assert_eq!(text(failure, "text").matches("batch").count(), 1, "{failure}");
 }
@@ -104,7 +104,7 @@ async fn job_is_unfetched_until_a_command_has_written_all_its_results() {
     }
     // This caller has missed the results.
     lab.pair
-        .consumer
+        .borrower
         .client()
         .unwrap()
         .post("/v1/intents/batch/fetched", &serde_json::json!({ "after": 0 }))
@@ -127,7 +127,7 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, String> {
 
 /// Checks that the download has what `job fetch` writes to the lab's empty folder, and that it doesn't count as a fetch.
 async fn compare_download(lab: &Lab) {
-    let archive = lab.pair.consumer.client().unwrap().bytes("/v1/intents/batch/download").await.unwrap();
+    let archive = lab.pair.borrower.client().unwrap().bytes("/v1/intents/batch/download").await.unwrap();
     let unpacked = tempfile::tempdir().unwrap();
     tar::Archive::new(&*archive).unpack(unpacked.path()).unwrap();
     assert!(finish(lab.program(&["job", "list"])).await.stdout.contains("unfetched"));

@@ -10,7 +10,7 @@ use crate::support::{Pair, offer, text};
 async fn concurrent_jobs_wait_for_an_offline_member_under_their_own_names() {
     let mut pair = Pair::new(&offer("2", "1Gi", 8), "").await;
     pair.provider.stop().await.unwrap();
-    let node = &pair.consumer;
+    let node = &pair.borrower;
     let run = ["job", "run", "--detach", "--image", "box"];
     let unnamed = [&run[..], &["echo"]].concat();
     let names = join_all((0..4).map(|_| node.expect(&unnamed))).await;

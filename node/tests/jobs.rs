@@ -20,7 +20,7 @@ use crate::{
     support::{FAST, Pair, available, intent, lasting, resources, restored},
 };
 
-/// Two nodes, and the folder in which the consumer's user works.
+/// Two nodes, and the folder in which the borrower's user works.
 pub(crate) struct Lab {
     pub(crate) pair: Pair,
     pub(crate) folder: PathBuf,
@@ -39,7 +39,7 @@ impl Lab {
     }
 
     pub(crate) fn program(&self, args: &[&str]) -> Command {
-        let mut command = self.pair.consumer.program();
+        let mut command = self.pair.borrower.program();
         command.current_dir(&self.folder).args(args);
         command
     }
@@ -61,7 +61,7 @@ impl Lab {
     }
 
     pub(crate) async fn until(&self, mut condition: impl FnMut(&Value) -> bool) {
-        self.pair.consumer.until("/v1/intents", |all| condition(&all[0]["tasks"])).await.unwrap();
+        self.pair.borrower.until("/v1/intents", |all| condition(&all[0]["tasks"])).await.unwrap();
     }
 }
 
@@ -130,7 +130,7 @@ async fn scattered_files_only_reach_their_tasks_and_a_retry_replaces_them() {
     fails(lab.run(options, script), "raise --disk").await;
     fails(retry("."), "retry with a larger --disk").await;
     // As after bit rot, the file's size and time stay the same.
-    let blobs = ignore::WalkBuilder::new(lab.pair.consumer.dir().join("library")).standard_filters(false).build();
+    let blobs = ignore::WalkBuilder::new(lab.pair.borrower.dir().join("library")).standard_filters(false).build();
     let blob = blobs.flatten().find(|entry| entry.metadata().unwrap().len() > 30 << 20).unwrap();
     let stored_at = blob.metadata().unwrap().modified().unwrap();
     fs::set_permissions(blob.path(), fs::Permissions::from_mode(0o644)).unwrap();
@@ -162,7 +162,7 @@ async fn intent_file_has_the_same_files_and_tasks() {
       tasks: {{ each: '*.csv' }}
 "
     );
-    lab.pair.consumer.expect(&["submit", intent(&lab.pair.sandbox, "batch", &spec).to_str().unwrap()]).await.unwrap();
+    lab.pair.borrower.expect(&["submit", intent(&lab.pair.sandbox, "batch", &spec).to_str().unwrap()]).await.unwrap();
     let output = finish(lab.program(&["job", "attach", "batch"])).await;
     assert_eq!(output.code, Some(0), "{output:?}");
     assert_eq!([lab.read("results/1/a.txt"), lab.read("results/2/b.txt")], ["1", "2"]);
@@ -181,7 +181,7 @@ async fn output_comes_live_and_an_interrupt_without_a_terminal_stops_the_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn provider_runs_the_waiting_tasks_of_a_customer_that_is_off_and_then_frees_its_cores() {
+async fn provider_runs_the_waiting_tasks_of_a_borrower_that_is_off_and_then_frees_its_cores() {
     let fast = lasting(FAST, "1h").replace("[vfabric]\n", SETTINGS);
     let Some(mut lab) = Lab::new(&fast).await else { return };
     let before = available(&lab.pair.provider).await;
@@ -189,10 +189,10 @@ async fn provider_runs_the_waiting_tasks_of_a_customer_that_is_off_and_then_free
     let script = "busybox sleep 0.5; busybox hostname >results/host; echo {#}";
     assert_eq!(finish(lab.run("--detach --tasks 24 --at-once 2 --out results", script)).await.stdout, "batch\n");
     lab.until(|tasks| tasks["succeeded"].as_u64() >= Some(4) && tasks["running"][1].is_object()).await;
-    lab.pair.consumer.kill().await.unwrap();
+    lab.pair.borrower.kill().await.unwrap();
     lab.pair.provider.until("/v1/flavours", |all| resources(&all[0]["available"]).cpu == before.cpu).await.unwrap();
 
-    lab.pair.consumer.start().await.unwrap();
+    lab.pair.borrower.start().await.unwrap();
     let output = finish(lab.program(&["job", "attach", "batch"])).await;
     let mut printed: Vec<u32> = output.stdout.lines().map(|line| line.parse().unwrap()).collect();
     printed.sort_unstable();

@@ -132,7 +132,7 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_plain_node_without_offers_becomes_a_lender_and_remembers_its_loan() {
+async fn a_running_plain_node_without_offers_becomes_a_provider_and_remembers_its_loan() {
     let sandbox = support::sandbox();
     let mut ben = Machine::new(&sandbox, "ben");
     let mira = Machine::new(&sandbox, "mira");
@@ -396,7 +396,7 @@ async fn loans_are_listed_in_both_directions_with_open_invitations() {
         .await;
 }
 
-/// Returns a lender, and a borrower that runs the application `page` there.
+/// Returns a provider, and a borrower that runs the application `page` there.
 async fn loan_with_a_page(sandbox: &Sandbox) -> [Machine; 2] {
     let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(sandbox, name));
     let (token, _) = ben.first(&["lend", "--to", "mira"]).await;
@@ -428,7 +428,7 @@ async fn evicted_workload_stays_away_and_holds_up_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn borrower_learns_that_its_loan_has_ended_and_that_its_lender_is_removed() {
+async fn borrower_learns_that_its_loan_has_ended_and_that_its_provider_is_removed() {
     let sandbox = support::sandbox();
     let [ben, mira] = loan_with_a_page(&sandbox).await;
     let warns = async |text: &str| mira.status().await["warnings"].to_string().contains(text);

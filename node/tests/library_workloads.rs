@@ -24,7 +24,7 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
     let settings =
         settings.replace("[rear]\nsettle = \"1s\"\n", "").replace("[vfabric]", "[rear]\nsettle = \"1s\"\n[vfabric]");
     let mut domains = TwoDomains::new(&container_offer("2", 4), &settings).await;
-    let customer = &domains.c;
+    let borrower = &domains.c;
     let provider = &domains.p;
     let folder = domains.sandbox.path();
     let before = available(provider).await;
@@ -34,7 +34,7 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
     {
         docker(&["rmi", image]);
     }
-    let login = customer.json(&["library", "login"]).await.unwrap();
+    let login = borrower.json(&["library", "login"]).await.unwrap();
     let registry = text(&login, "registry");
     let config = folder.join("docker");
     let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat()).unwrap();
@@ -43,7 +43,7 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
     client(&["tag", IMAGE, &image]);
     client(&["push", &image]);
     client(&["rmi", &image]);
-    // The customer has the image, and its supernode has the files.
+    // The borrower has the image, and its supernode has the files.
     let page = folder.join("index.html");
     for revision in ["1", "2"] {
         fs::write(&page, format!("model {revision}\n")).unwrap();
@@ -51,7 +51,7 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
         domains.sc.expect(&["library", "publish", &name, page.to_str().unwrap()]).await.unwrap();
     }
     let copy = folder.join("copy");
-    customer.expect(&["library", "fetch", "heart:1", "--to", copy.to_str().unwrap()]).await.unwrap();
+    borrower.expect(&["library", "fetch", "heart:1", "--to", copy.to_str().unwrap()]).await.unwrap();
     assert_eq!(fs::read_to_string(copy.join("index.html")).unwrap(), "model 1\n");
 
     let spec = |files: &str| {
@@ -67,25 +67,25 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
         )
     };
     let unknown = intent(&domains.sandbox, "unknown", &spec("heart:3"));
-    let output = customer.command(&["submit", unknown.to_str().unwrap()]).await.unwrap();
+    let output = borrower.command(&["submit", unknown.to_str().unwrap()]).await.unwrap();
     refused(&output, 1, &["heart:3", "the newest revisions are 2, 1"]);
 
-    let id = submit(customer, &intent(&domains.sandbox, "web", &spec("heart:2"))).await;
+    let id = submit(borrower, &intent(&domains.sandbox, "web", &spec("heart:2"))).await;
     // The container runs before its program listens.
-    while fetch(&running(customer, &id).await).await.as_deref() != Ok("model 2\n") {}
-    let log = customer.expect(&["logs", &id]).await.unwrap();
+    while fetch(&running(borrower, &id).await).await.as_deref() != Ok("model 2\n") {}
+    let log = borrower.expect(&["logs", &id]).await.unwrap();
     assert!(log.contains("unpacking library.internal/pages"), "{log}");
-    customer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     restored(provider, &before).await;
     while !leftovers(provider.id()).is_empty() {}
 
     // The engine keeps the image for the next workload.
-    let id = submit(customer, &intent(&domains.sandbox, "again", &spec("heart:2"))).await;
-    running(customer, &id).await;
-    let log = customer.expect(&["logs", &id]).await.unwrap();
+    let id = submit(borrower, &intent(&domains.sandbox, "again", &spec("heart:2"))).await;
+    running(borrower, &id).await;
+    let log = borrower.expect(&["logs", &id]).await.unwrap();
     assert!(log.contains("copying"), "{log}");
     assert!(!log.contains("unpacking"), "{log}");
-    customer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     restored(provider, &before).await;
 
     // An hour later it goes, also after a restart.
@@ -101,12 +101,12 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_component_in_another_domain_reads_files_and_cannot_change_them() {
     let domains = TwoDomains::new(&offer("4", "4Gi", 8), FAST).await;
-    let customer = &domains.c;
+    let borrower = &domains.c;
     let folder = domains.sandbox.path();
     fs::write(folder.join("batch.wasm"), BATCH).unwrap();
     fs::write(folder.join("words.txt"), "model 1\n").unwrap();
     for (name, file) in [("batch:1", "batch.wasm"), ("heart:1", "words.txt")] {
-        customer.expect(&["library", "publish", name, folder.join(file).to_str().unwrap()]).await.unwrap();
+        borrower.expect(&["library", "publish", name, folder.join(file).to_str().unwrap()]).await.unwrap();
     }
     let start = async |name: &str, program: &str, files: &str, output: &str| {
         let spec = format!(
@@ -120,38 +120,38 @@ async fn a_component_in_another_domain_reads_files_and_cannot_change_them() {
   term: 1h
 "
         );
-        submit(customer, &intent(&domains.sandbox, name, &spec)).await
+        submit(borrower, &intent(&domains.sandbox, name, &spec)).await
     };
     let run = async |name: &str, program: &str, output: &str, phase: &str| {
         let id = start(name, program, "heart:1", output).await;
-        customer.follow(&id, |intent| intent["phase"] == phase).await.unwrap();
-        customer.expect(&["logs", name]).await.unwrap()
+        borrower.follow(&id, |intent| intent["phase"] == phase).await.unwrap();
+        borrower.expect(&["logs", name]).await.unwrap()
     };
     let log = run("reading", "library.internal/batch:1", "", "Succeeded").await;
     assert!(log.lines().any(|line| line == "model 1"), "{log}");
     let log = run("writing", "./batch.wasm", ", OUTPUT: /models/words.txt", "Failed").await;
     assert!(log.contains("/models/words.txt: "), "{log}");
 
-    // The provider has the same file in its own library. But the customer only knows its digest: somebody has removed the file.
+    // The provider has the same file in its own library. But the borrower only knows its digest: somebody has removed the file.
     let file = folder.join("words.txt");
     let secret = "the provider's model\n";
     fs::write(&file, secret).unwrap();
-    for node in [customer, &domains.p] {
+    for node in [borrower, &domains.p] {
         node.expect(&["library", "publish", "secret:1", file.to_str().unwrap()]).await.unwrap();
     }
     let digest = Digest::of(secret.as_bytes()).to_string();
-    fs::remove_file(customer.dir().join("library/blobs").join(digest)).unwrap();
+    fs::remove_file(borrower.dir().join("library/blobs").join(digest)).unwrap();
     let id = start("knowing", "./batch.wasm", "secret:1", "").await;
     let is_refused = |intent: &Value| text(intent, "reason").contains("cannot get library.internal/secret");
-    customer.follow(&id, is_refused).await.unwrap();
-    customer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    borrower.follow(&id, is_refused).await.unwrap();
+    borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     domains.audited().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_files_of_a_customer_leave_room_for_the_provider_and_go_when_it_needs_more() {
+async fn the_files_of_a_borrower_leave_room_for_the_provider_and_go_when_it_needs_more() {
     let pair = Pair::new(&offer("4", "4Gi", 8), &format!("{FAST}[library]\nsize = \"1Mi\"\n")).await;
-    let customer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let publish = async |node: &Node, name: &str, kibibytes: usize| {
         let file = pair.sandbox.path().join(name);
@@ -168,19 +168,19 @@ async fn the_files_of_a_customer_leave_room_for_the_provider_and_go_when_it_need
       resources: {{ cpu: 100m, memory: 64Mi }}
 "
         );
-        submit(customer, &intent(&pair.sandbox, name, &spec)).await
+        submit(borrower, &intent(&pair.sandbox, name, &spec)).await
     };
-    publish(customer, "large", 600).await;
-    publish(customer, "small", 300).await;
+    publish(borrower, "large", 600).await;
+    publish(borrower, "small", 300).await;
     // Neither intent requests storage.
     let large = mount("large").await;
-    running(customer, &large).await;
+    running(borrower, &large).await;
     let small = mount("small").await;
-    customer.follow(&small, |intent| intent.to_string().contains("one borrower may use at most")).await.unwrap();
+    borrower.follow(&small, |intent| intent.to_string().contains("one borrower may use at most")).await.unwrap();
     publish(provider, "first", 200).await;
 
     for id in [small, large] {
-        customer.expect(&["delete", &id, "--wait"]).await.unwrap();
+        borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     }
     publish(provider, "second", 700).await;
 }

@@ -44,11 +44,11 @@ impl Service {
         let file = self.pair.sandbox.path().join("compose.yaml");
         let service = format!("image: '{image}', command: [sh, -c, '{SERVER}'], mem_limit: 64m, {keys}");
         fs::write(&file, format!("name: app\nservices: {{ db: {{ {service} }} }}")).unwrap();
-        self.id = submit(&self.pair.consumer, &file).await;
+        self.id = submit(&self.pair.borrower, &file).await;
     }
 
     async fn run(&self, script: &str) -> Option<String> {
-        self.pair.consumer.expect(&["exec", "app", "-n", "--", "sh", "-c", script]).await.ok()
+        self.pair.borrower.expect(&["exec", "app", "-n", "--", "sh", "-c", script]).await.ok()
     }
 
     async fn until_starts(&self, starts: &str) {
@@ -59,7 +59,7 @@ impl Service {
     }
 
     async fn until_log(&self, is_whole: impl Fn(&str) -> bool) -> String {
-        ask_until(|| async { self.pair.consumer.expect(&["logs", "app"]).await.ok().filter(|log| is_whole(log)) }).await
+        ask_until(|| async { self.pair.borrower.expect(&["logs", "app"]).await.ok().filter(|log| is_whole(log)) }).await
     }
 
     /// Runs a command of Docker on the provider's containers whose names end with `suffix`.
@@ -77,7 +77,7 @@ impl Service {
     }
 
     async fn delete(self) {
-        self.pair.consumer.expect(&["delete", &self.id, "--delete-data", "--wait"]).await.unwrap();
+        self.pair.borrower.expect(&["delete", &self.id, "--delete-data", "--wait"]).await.unwrap();
         ask_until(|| async { leftovers(self.pair.provider.id()).is_empty().then_some(()) }).await;
     }
 }
@@ -95,14 +95,14 @@ async fn service_runs_again_after_each_stop_by_its_provider_until_it_ends_by_its
     service.while_node_is_down("stop", "").await;
     service.until_starts("ccccvvvv").await;
     service.run("kill 1").await;
-    service.pair.consumer.follow(&service.id, |intent| intent["phase"] == "Succeeded").await.unwrap();
+    service.pair.borrower.follow(&service.id, |intent| intent["phase"] == "Succeeded").await.unwrap();
     service.delete().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn container_keeps_its_files_until_it_is_changed_or_pruned_and_its_volumes_beyond_that() {
     let Some(mut service) = Service::start("restart: always").await else { return };
-    service.pair.consumer.expect(&["restart", "app"]).await.unwrap();
+    service.pair.borrower.expect(&["restart", "app"]).await.unwrap();
     service.until_starts("ccvv").await;
     service.while_node_is_down("rm --force", "-net").await;
     service.until_starts("cccvvv").await;
@@ -138,7 +138,7 @@ async fn service_does_not_start_without_one_of_its_volumes() {
     let (first, second) = volumes.split_once('\n').unwrap();
     docker(&["volume", "rm", first]).unwrap();
     service.pair.provider.start().await.unwrap();
-    until_it_says(&service.pair.consumer, &service.id, "--delete-data").await;
+    until_it_says(&service.pair.borrower, &service.id, "--delete-data").await;
     assert_eq!(leftovers(service.pair.provider.id()), second);
     service.delete().await;
 }
@@ -149,10 +149,10 @@ async fn service_that_keeps_growing_beyond_its_limit_stays_stopped_with_its_file
     service.run("busybox dd if=/dev/zero of=/file bs=1M count=0 seek=260").await;
     service.until_starts("ccvv").await;
     service.run("busybox dd if=/dev/zero of=/file bs=1M count=0 seek=300").await;
-    until_it_says(&service.pair.consumer, &service.id, "keep growing").await;
+    until_it_says(&service.pair.borrower, &service.id, "keep growing").await;
     let home = service.pair.sandbox.path();
     for (from, file, content) in [("app:/starts", "starts", "cc"), ("app:/data", "data/inner/starts", "vv")] {
-        service.pair.consumer.expect(&["cp", from, home.to_str().unwrap()]).await.unwrap();
+        service.pair.borrower.expect(&["cp", from, home.to_str().unwrap()]).await.unwrap();
         assert_eq!(fs::read_to_string(home.join(file)).unwrap(), content);
     }
     service.delete().await;
@@ -162,11 +162,11 @@ async fn service_that_keeps_growing_beyond_its_limit_stays_stopped_with_its_file
 async fn restore_by_name_finds_the_data_that_an_ended_application_has_passed_on() {
     let Some(mut service) = Service::start("").await else { return };
     service.run("kill 1").await;
-    service.pair.consumer.follow(&service.id, |intent| intent["phase"] == "Succeeded").await.unwrap();
+    service.pair.borrower.follow(&service.id, |intent| intent["phase"] == "Succeeded").await.unwrap();
     service.submit("").await;
     service.until_starts("ccvv").await;
-    service.pair.consumer.expect(&["delete", &service.id, "--wait"]).await.unwrap();
-    service.pair.consumer.expect(&["intents", "restore", "app"]).await.unwrap();
+    service.pair.borrower.expect(&["delete", &service.id, "--wait"]).await.unwrap();
+    service.pair.borrower.expect(&["intents", "restore", "app"]).await.unwrap();
     service.until_starts("cvvv").await;
     service.delete().await;
 }
@@ -175,7 +175,7 @@ async fn restore_by_name_finds_the_data_that_an_ended_application_has_passed_on(
 async fn service_can_be_changed_while_its_only_provider_is_drained() {
     let Some(mut service) = Service::start("restart: always").await else { return };
     service.pair.provider.expect(&["node", "drain"]).await.unwrap();
-    until_it_says(&service.pair.consumer, &service.id, "waiting for its data").await;
+    until_it_says(&service.pair.borrower, &service.id, "waiting for its data").await;
     service.submit("restart: always, environment: [A=1]").await;
     service.pair.provider.expect(&["node", "drain", "--end"]).await.unwrap();
     service.until_starts("cvv").await;

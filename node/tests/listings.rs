@@ -48,14 +48,14 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, (SystemTime, Vec<u8>)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_listing_shows_its_callers_last_change() {
     let pair = Pair::new(&offer("4", "4Gi", 32), "").await;
-    let consumer = pair.consumer.client().unwrap();
+    let borrower = pair.borrower.client().unwrap();
     let provider = pair.provider.client().unwrap();
-    let found = consumer.post("/v1/discover", &json!({})).await.unwrap();
+    let found = borrower.post("/v1/discover", &json!({})).await.unwrap();
     let flavour = &found["candidates"][0]["id"];
-    assert_eq!(&consumer.get("/v1/candidates").await.unwrap()[0]["id"], flavour);
+    assert_eq!(&borrower.get("/v1/candidates").await.unwrap()[0]["id"], flavour);
 
     for sold in 1..=10 {
-        let bought = consumer.post("/v1/reservations", &json!({ "flavour": flavour })).await.unwrap();
+        let bought = borrower.post("/v1/reservations", &json!({ "flavour": flavour })).await.unwrap();
         let allocations = provider.get("/v1/allocations").await.unwrap();
         assert!(rows(&allocations).iter().any(|row| row["contract"] == bought["contract"]), "{allocations:#}");
         assert_eq!(available(&pair.provider).await.pods.to_units(), 32 - sold);
@@ -70,10 +70,10 @@ async fn a_listing_shows_its_callers_last_change() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_node_lists_the_same_as_before_and_stays_unchanged() {
     let mut pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    running(&pair.consumer, &submit(&pair.consumer, &page(&pair.sandbox, "page")).await).await;
-    pair.consumer.json(&["discover"]).await.unwrap();
-    pair.consumer.until("/v1/allocations", |all| all[0]["status"] == "Active").await.unwrap();
-    for (node, filled) in [(&mut pair.consumer, "candidates"), (&mut pair.provider, "flavours")] {
+    running(&pair.borrower, &submit(&pair.borrower, &page(&pair.sandbox, "page")).await).await;
+    pair.borrower.json(&["discover"]).await.unwrap();
+    pair.borrower.until("/v1/allocations", |all| all[0]["status"] == "Active").await.unwrap();
+    for (node, filled) in [(&mut pair.borrower, "candidates"), (&mut pair.provider, "flavours")] {
         let mut before = BTreeMap::new();
         for listing in LISTINGS {
             before.insert(listing, without_measurements(node.json(&[listing]).await.unwrap()));

@@ -46,9 +46,9 @@ async fn missing_lines_are_counted_unless_they_are_before_the_tail() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_followed_log_goes_on_over_restarts_of_both_daemons() {
     let mut pair = Pair::new(&offer("4", "4Gi", 8), &lasting(FAST, "1h")).await;
-    let id = submit(&pair.consumer, &page(&pair.sandbox, "page")).await;
-    let intent = running(&pair.consumer, &id).await;
-    let mut command = pair.consumer.program();
+    let id = submit(&pair.borrower, &page(&pair.sandbox, "page")).await;
+    let intent = running(&pair.borrower, &id).await;
+    let mut command = pair.borrower.program();
     let mut following =
         command.args(["logs", "page", "-f"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(following.stdout.take().unwrap()).lines();
@@ -58,44 +58,44 @@ async fn a_followed_log_goes_on_over_restarts_of_both_daemons() {
         assert_eq!(line_with(&mut lines, "served").await, format!("served /{path}"));
     }
 
-    pair.consumer.stop().await.unwrap();
+    pair.borrower.stop().await.unwrap();
     line_with(&mut notes, "the daemon isn't responding").await;
-    pair.consumer.start().await.unwrap();
-    visit(&running(&pair.consumer, &id).await, "four").await;
+    pair.borrower.start().await.unwrap();
+    visit(&running(&pair.borrower, &id).await, "four").await;
     line_with(&mut lines, "served /four").await;
 
     // A component starts again with its provider, and so does its log.
     pair.provider.kill().await.unwrap();
     pair.provider.start().await.unwrap();
-    visit(&running(&pair.consumer, &id).await, "five").await;
+    visit(&running(&pair.borrower, &id).await, "five").await;
     line_with(&mut notes, "has restarted this log").await;
     line_with(&mut lines, "served /five").await;
 
-    pair.consumer.expect(&["delete", &id]).await.unwrap();
+    pair.borrower.expect(&["delete", &id]).await.unwrap();
     assert!(following.wait().await.unwrap().success());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_followed_log_waits_for_the_place_of_its_replica() {
     let pair = Pair::new(&offer("500m", "4Gi", 8), FAST).await;
-    let first = submit(&pair.consumer, &page(&pair.sandbox, "first")).await;
-    running(&pair.consumer, &first).await;
-    let id = submit(&pair.consumer, &page(&pair.sandbox, "second")).await;
-    refused(&pair.consumer.command(&["logs", &id, "-f", "--workload", "other"]).await.unwrap(), 1, &["'other'"]);
-    let mut command = pair.consumer.program();
+    let first = submit(&pair.borrower, &page(&pair.sandbox, "first")).await;
+    running(&pair.borrower, &first).await;
+    let id = submit(&pair.borrower, &page(&pair.sandbox, "second")).await;
+    refused(&pair.borrower.command(&["logs", &id, "-f", "--workload", "other"]).await.unwrap(), 1, &["'other'"]);
+    let mut command = pair.borrower.program();
     let mut following =
         command.args(["logs", &id, "-f"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut notes = BufReader::new(following.stderr.take().unwrap()).lines();
     line_with(&mut notes, "waiting for it").await;
-    pair.consumer.expect(&["delete", &first, "--wait"]).await.unwrap();
-    visit(&running(&pair.consumer, &id).await, "").await;
+    pair.borrower.expect(&["delete", &first, "--wait"]).await.unwrap();
+    visit(&running(&pair.borrower, &id).await, "").await;
     line_with(&mut BufReader::new(following.stdout.take().unwrap()).lines(), "served /").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_outlives_stop_and_start() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    let node = &pair.consumer;
+    let node = &pair.borrower;
     let id = submit(node, &page(&pair.sandbox, "page")).await;
     visit(&running(node, &id).await, "one").await;
     node.expect(&["stop", "page"]).await.unwrap();

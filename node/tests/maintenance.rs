@@ -265,16 +265,16 @@ fn files_that_another_user_left_in_a_node_are_named() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_audit_accepts_an_older_ledger_and_reports_a_cut_one() {
     let mut pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    let first = submit(&pair.consumer, &page(&pair.sandbox, "first")).await;
-    running(&pair.consumer, &first).await;
+    let first = submit(&pair.borrower, &page(&pair.sandbox, "first")).await;
+    running(&pair.borrower, &first).await;
     let old = pair.sandbox.path().join("old");
     pair.provider.expect(&["backup", path(&old.join("provider"))]).await.unwrap();
-    pair.consumer.expect(&["backup", path(&old.join("consumer"))]).await.unwrap();
-    pair.consumer.expect(&["delete", &first, "--wait"]).await.unwrap();
-    let second = submit(&pair.consumer, &page(&pair.sandbox, "second")).await;
-    running(&pair.consumer, &second).await;
+    pair.borrower.expect(&["backup", path(&old.join("consumer"))]).await.unwrap();
+    pair.borrower.expect(&["delete", &first, "--wait"]).await.unwrap();
+    let second = submit(&pair.borrower, &page(&pair.sandbox, "second")).await;
+    running(&pair.borrower, &second).await;
     pair.stop().await;
-    for (node, other) in [(&pair.provider, "consumer"), (&pair.consumer, "provider")] {
+    for (node, other) in [(&pair.provider, "consumer"), (&pair.borrower, "provider")] {
         let ledger = old.join(other).join("ledger");
         let report = node.json(&["audit", "--against", path(&ledger)]).await.unwrap();
         assert_eq!(report["ok"], true, "{report:#}");

@@ -25,12 +25,12 @@ async fn contract(node: &tombolo::sandbox::Node, id: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn discover_lists_matches_and_explains_mismatches() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let ours = flavour(provider).await;
 
     let found =
-        consumer.json(&["discover", "cpu>=2, memory>=1Gi, arch=amd64, price<=0.10EUR/h, location=IT"]).await.unwrap();
+        borrower.json(&["discover", "cpu>=2, memory>=1Gi, arch=amd64, price<=0.10EUR/h, location=IT"]).await.unwrap();
     let candidate = &found["candidates"][0];
     for field in ["id", "owner", "kind", "characteristics", "available", "price", "location", "policies"] {
         assert_eq!(candidate[field], ours[field], "{field}");
@@ -40,19 +40,19 @@ async fn discover_lists_matches_and_explains_mismatches() {
     assert_eq!(candidate["rank"], 1);
     assert!(!text(candidate, "why").is_empty());
     assert_eq!((&found["partial"], &found["silent"]), (&json!(false), &json!(0)));
-    let known = consumer.json(&["candidates"]).await.unwrap();
+    let known = borrower.json(&["candidates"]).await.unwrap();
     assert_eq!(known[0]["id"], ours["id"], "discovered offers are stored");
 
     let cases = [("cpu>=5", "cpu"), ("arch=arm64", "arm64"), ("location=DE", "DE"), ("price<=0.000001EUR/h", "price")];
     for (selector, filter) in cases {
-        let none = consumer.json(&["discover", selector, "--explain"]).await.unwrap();
+        let none = borrower.json(&["discover", selector, "--explain"]).await.unwrap();
         assert!(rows(&none["candidates"]).is_empty(), "{selector}: {none:#}");
         let out = &none["ruledOut"][0];
         assert_eq!(out["candidate"]["id"], ours["id"], "{selector}: {none:#}");
         assert!(text(out, "filter").contains(filter), "{selector}: {none:#}");
         assert!(out["has"].is_string(), "{selector}: {none:#}");
     }
-    let explanation = consumer.expect(&["discover", "cpu>=5", "--explain"]).await.unwrap();
+    let explanation = borrower.expect(&["discover", "cpu>=5", "--explain"]).await.unwrap();
     assert!(explanation.contains("no flavour matches"), "{explanation}");
     assert!(explanation.contains("excluded by cpu>=5"), "{explanation}");
 }
@@ -60,13 +60,13 @@ async fn discover_lists_matches_and_explains_mismatches() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hold_takes_capacity_and_its_purchase_is_a_contract_that_carries_an_intent() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let before = available(provider).await;
-    let found = consumer.json(&["discover"]).await.unwrap();
+    let found = borrower.json(&["discover"]).await.unwrap();
     let id = text(&found["candidates"][0], "id");
 
-    let held = consumer.json(&["reserve", id, "--cpu", "1", "--memory", "256Mi", "--hold"]).await.unwrap();
+    let held = borrower.json(&["reserve", id, "--cpu", "1", "--memory", "256Mi", "--hold"]).await.unwrap();
     assert_eq!(held["state"], "Held");
     assert!(held["purchaseWithinS"].as_u64() > Some(0), "{held:#}");
     let reservation = text(&held, "reservation");
@@ -77,41 +77,41 @@ async fn a_hold_takes_capacity_and_its_purchase_is_a_contract_that_carries_an_in
         ..Resources::default()
     };
     assert_eq!(available(provider).await.checked_add(&partition), Some(before), "a hold takes capacity at once");
-    for node in [consumer, provider] {
+    for node in [borrower, provider] {
         let table = node.json(&["reservations"]).await.unwrap();
         assert_eq!((text(&table[0], "id"), text(&table[0], "state")), (reservation, "Held"), "{table:#}");
         assert_eq!(resources(&table[0]["partition"]), partition);
     }
 
-    let signed = consumer.json(&["purchase", reservation]).await.unwrap();
+    let signed = borrower.json(&["purchase", reservation]).await.unwrap();
     let id = text(&signed, "contract");
-    assert_eq!(contract(consumer, id).await["digest"], contract(provider, id).await["digest"]);
+    assert_eq!(contract(borrower, id).await["digest"], contract(provider, id).await["digest"]);
     assert_eq!(
         available(provider).await.checked_add(&partition),
         Some(before),
         "a purchase takes no additional capacity"
     );
-    let repeated = consumer.json(&["purchase", reservation]).await;
+    let repeated = borrower.json(&["purchase", reservation]).await;
     assert!(repeated.is_err() || repeated.unwrap()["contract"] == id, "one hold makes one contract");
 
     // The intent runs on the reserved capacity, and makes no contract of its own.
     let file = page(&pair.sandbox, "page");
-    let submitted = consumer.json(&["submit", "--contract", id, file.to_str().unwrap()]).await.unwrap();
-    let intent = running(consumer, text(&submitted, "id")).await;
+    let submitted = borrower.json(&["submit", "--contract", id, file.to_str().unwrap()]).await.unwrap();
+    let intent = running(borrower, text(&submitted, "id")).await;
     assert!(fetch(&intent).await.unwrap().contains(provider.id()));
-    assert_eq!(support::live_contracts(consumer).await.len(), 1);
+    assert_eq!(support::live_contracts(borrower).await.len(), 1);
 
     let end = contract(provider, id).await["end"].as_u64().unwrap();
-    consumer.expect(&["renew", id]).await.unwrap();
-    for node in [consumer, provider] {
+    borrower.expect(&["renew", id]).await.unwrap();
+    for node in [borrower, provider] {
         assert!(contract(node, id).await["end"].as_u64().unwrap() > end, "a renewal extends the contract");
     }
-    assert_eq!(contract(consumer, id).await["digest"], contract(provider, id).await["digest"]);
+    assert_eq!(contract(borrower, id).await["digest"], contract(provider, id).await["digest"]);
 
-    consumer.expect(&["delete", "page", "--wait"]).await.unwrap();
+    borrower.expect(&["delete", "page", "--wait"]).await.unwrap();
     // The end of the intent may or may not end a manual contract. Once that is released, nothing is left.
-    consumer.command(&["release", id]).await.unwrap();
-    support::released(consumer).await;
+    borrower.command(&["release", id]).await.unwrap();
+    support::released(borrower).await;
     support::released(provider).await;
     support::restored(provider, &before).await;
     pair.audited().await;
@@ -120,24 +120,24 @@ async fn a_hold_takes_capacity_and_its_purchase_is_a_contract_that_carries_an_in
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_hold_and_a_lapsed_one_give_everything_back() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "[contract]\npurchase-within = \"3s\"").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let before = available(provider).await;
-    let found = consumer.json(&["discover"]).await.unwrap();
+    let found = borrower.json(&["discover"]).await.unwrap();
     let id = text(&found["candidates"][0], "id");
 
-    let held = consumer.json(&["reserve", id, "--cpu", "1", "--memory", "256Mi", "--hold"]).await.unwrap();
-    consumer.expect(&["release", text(&held, "reservation")]).await.unwrap();
+    let held = borrower.json(&["reserve", id, "--cpu", "1", "--memory", "256Mi", "--hold"]).await.unwrap();
+    borrower.expect(&["release", text(&held, "reservation")]).await.unwrap();
     assert_eq!(available(provider).await, before);
 
-    let held = consumer.json(&["reserve", id, "--cpu", "1", "--memory", "256Mi", "--hold"]).await.unwrap();
+    let held = borrower.json(&["reserve", id, "--cpu", "1", "--memory", "256Mi", "--hold"]).await.unwrap();
     assert_ne!(available(provider).await, before);
     let reservation = text(&held, "reservation");
     let lapsed =
         |table: &Value| rows(table).iter().any(|one| text(one, "id") == reservation && text(one, "state") == "Expired");
     provider.until("/v1/reservations", lapsed).await.unwrap();
     assert_eq!(available(provider).await, before);
-    let late = consumer.command(&["purchase", reservation]).await.unwrap();
+    let late = borrower.command(&["purchase", reservation]).await.unwrap();
     assert_eq!(late.code, Some(1), "{late:?}");
     pair.audited().await;
 }
@@ -146,13 +146,13 @@ async fn a_released_hold_and_a_lapsed_one_give_everything_back() {
 async fn a_contract_that_nothing_uses_lapses() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
     let before = available(&pair.provider).await;
-    let found = pair.consumer.json(&["discover"]).await.unwrap();
+    let found = pair.borrower.json(&["discover"]).await.unwrap();
     let id = text(&found["candidates"][0], "id");
     let args = ["reserve", id, "--cpu", "1", "--memory", "256Mi", "--activate-within", "3s"];
-    let signed = pair.consumer.json(&args).await.unwrap();
+    let signed = pair.borrower.json(&args).await.unwrap();
     assert!(!text(&signed, "contract").is_empty(), "{signed:#}");
     support::released(&pair.provider).await;
-    support::released(&pair.consumer).await;
+    support::released(&pair.borrower).await;
     support::restored(&pair.provider, &before).await;
     pair.audited().await;
 }
@@ -160,9 +160,9 @@ async fn a_contract_that_nothing_uses_lapses() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_offer_of_a_file_is_found_and_a_withdrawn_one_is_not() {
     let pair = Pair::new("", "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
-    assert!(rows(&consumer.json(&["discover"]).await.unwrap()["candidates"]).is_empty());
+    assert!(rows(&borrower.json(&["discover"]).await.unwrap()["candidates"]).is_empty());
     let file = pair.sandbox.path().join("offer.yaml");
     let text_of = "name: spare\ncharacteristics: { architecture: amd64, cpu: 2, memory: 1Gi, pods: 4 }\n\
         policies: { partitionable: { min: { cpu: 100m, memory: 32Mi, pods: 1 }, step: { cpu: 100m, memory: 16Mi, pods: 1 } } }\n\
@@ -170,16 +170,16 @@ async fn an_offer_of_a_file_is_found_and_a_withdrawn_one_is_not() {
     fs::write(&file, text_of).unwrap();
     let offered = provider.json(&["flavours", "offer", file.to_str().unwrap()]).await.unwrap();
     let id = text(&offered, "flavour");
-    let found = consumer.json(&["discover", "cpu>=2"]).await.unwrap();
+    let found = borrower.json(&["discover", "cpu>=2"]).await.unwrap();
     assert_eq!(found["candidates"][0]["id"], id);
 
     // Contracts on a withdrawn flavour continue.
     let file = page(&pair.sandbox, "page");
-    let submitted = support::submit(consumer, &file).await;
-    let intent = running(consumer, &submitted).await;
+    let submitted = support::submit(borrower, &file).await;
+    let intent = running(borrower, &submitted).await;
     provider.expect(&["flavours", "withdraw", id]).await.unwrap();
     assert!(
-        rows(&consumer.json(&["discover"]).await.unwrap()["candidates"]).is_empty(),
+        rows(&borrower.json(&["discover"]).await.unwrap()["candidates"]).is_empty(),
         "a withdrawn flavour is not offered"
     );
     assert!(fetch(&intent).await.unwrap().contains(provider.id()));
@@ -192,24 +192,24 @@ async fn an_offer_of_a_file_is_found_and_a_withdrawn_one_is_not() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_member_is_refused_and_its_contracts_end() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let before = available(provider).await;
     let members = provider.json(&["domain", "members"]).await.unwrap();
-    assert!(rows(&members).iter().any(|member| text(member, "node") == consumer.id()), "{members:#}");
-    let id = support::submit(consumer, &page(&pair.sandbox, "page")).await;
-    running(consumer, &id).await;
+    assert!(rows(&members).iter().any(|member| text(member, "node") == borrower.id()), "{members:#}");
+    let id = support::submit(borrower, &page(&pair.sandbox, "page")).await;
+    running(borrower, &id).await;
 
-    provider.expect(&["domain", "remove", consumer.id()]).await.unwrap();
+    provider.expect(&["domain", "remove", borrower.id()]).await.unwrap();
     support::released(provider).await;
     support::restored(provider, &before).await;
     let gone = |members: &Value| {
         rows(members)
             .iter()
-            .all(|one| text(one, "node") != consumer.id() || (one["revoked"] == true && one["connected"] == false))
+            .all(|one| text(one, "node") != borrower.id() || (one["revoked"] == true && one["connected"] == false))
     };
     provider.until("/v1/domain/members", gone).await.unwrap();
-    let found = consumer.json(&["discover"]).await.unwrap();
+    let found = borrower.json(&["discover"]).await.unwrap();
     assert!(
         rows(&found["candidates"]).iter().all(|one| text(one, "provider") != provider.id())
             || found["asked"] == 0
@@ -221,10 +221,10 @@ async fn a_removed_member_is_refused_and_its_contracts_end() {
     // The node was notified before it was disconnected. It says so in its status, and when it refuses an intent.
     let names_it =
         |status: &Value| status[0]["warning"].as_str().is_some_and(|warning| warning.contains("removed from domain"));
-    consumer.until("/v1/status", names_it).await.unwrap();
+    borrower.until("/v1/status", names_it).await.unwrap();
     let page = page(&pair.sandbox, "again");
     refused(
-        &consumer.command(&["submit", page.to_str().unwrap()]).await.unwrap(),
+        &borrower.command(&["submit", page.to_str().unwrap()]).await.unwrap(),
         1,
         &["removed from domain", "invite"],
     );

@@ -36,12 +36,12 @@ async fn capacity_adds_up_while_an_intent_runs() {
             .map(|state| value(metrics, &format!("tombolo_capacity_cpu_cores{{state=\"{state}\"}}")))
     };
     assert_eq!(cores(&scrape(&pair.provider).await), [4.0, 0.0, 0.0]);
-    let id = submit(&pair.consumer, &pages(&pair.sandbox, "page", 1)).await;
-    running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &pages(&pair.sandbox, "page", 1)).await;
+    running(&pair.borrower, &id).await;
     let [free, held, allocated] = cores(&scrape(&pair.provider).await);
     assert!(allocated > 0.0, "{free} {held} {allocated}");
     assert!((free + held + allocated - 4.0).abs() < 1e-9, "{free} {held} {allocated}");
-    let metrics = scrape(&pair.consumer).await;
+    let metrics = scrape(&pair.borrower).await;
     assert_eq!(value(&metrics, "tombolo_intents{phase=\"Running\"}"), 1.0);
     assert_eq!(value(&metrics, "tombolo_intent_phase_duration_seconds_count{phase=\"deploy\"}"), 1.0);
     pair.audited().await;
@@ -131,13 +131,13 @@ async fn an_intent_is_one_trace_with_its_phases_and_steps() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let traces = format!("traces = \"http://{}/v1/traces\"", listener.local_addr().unwrap());
     let pair = Pair::new(&offer("4", "4Gi", 8), &traces).await;
-    let id = submit(&pair.consumer, &pages(&pair.sandbox, "page", 1)).await;
+    let id = submit(&pair.borrower, &pages(&pair.sandbox, "page", 1)).await;
     let trace = collected(listener).await;
     let spans = trace.pointer("/resourceSpans/0/scopeSpans/0/spans").and_then(Value::as_array).unwrap();
     assert!(spans.iter().all(|span| span["traceId"] == id), "{trace:#}");
     let names: Vec<_> = spans.iter().map(|span| text(span, "name")).collect();
     assert_eq!(names[..5], ["page", "discover", "reserve", "peer", "deploy"]);
-    assert_eq!(spans.len(), 5 + running(&pair.consumer, &id).await["steps"].as_array().unwrap().len());
+    assert_eq!(spans.len(), 5 + running(&pair.borrower, &id).await["steps"].as_array().unwrap().len());
     for span in &spans[1..] {
         let parent = spans.iter().find(|parent| parent["spanId"] == span["parentSpanId"]).unwrap();
         let time = |span: &Value, name| text(span, name).parse::<u128>().unwrap();

@@ -32,17 +32,17 @@ impl App {
             services.iter().map(|(name, mounts)| format!("{name}: {{ {keys}, volumes: [{mounts}] }}")).collect();
         let text = format!("name: app\nx-tombolo: {{ size: 64Mi }}\nservices: {{ {} }}", services.join(", "));
         self.write(&["compose.yaml"], &text);
-        submit(&self.0.consumer, &self.0.sandbox.path().join("compose.yaml")).await
+        submit(&self.0.borrower, &self.0.sandbox.path().join("compose.yaml")).await
     }
 
     async fn until_prints(&self, service: &str, script: &str, expected: &str) {
         let args = ["exec", "app", "--workload", service, "-n", "--", "sh", "-c", script];
-        ask_until(|| async { self.0.consumer.expect(&args).await.ok().filter(|output| output.trim() == expected) })
+        ask_until(|| async { self.0.borrower.expect(&args).await.ok().filter(|output| output.trim() == expected) })
             .await;
     }
 
     async fn delete(self) {
-        self.0.consumer.expect(&["delete", "app", "--delete-data", "--wait"]).await.unwrap();
+        self.0.borrower.expect(&["delete", "app", "--delete-data", "--wait"]).await.unwrap();
         ask_until(|| async { leftovers(self.0.provider.id()).is_empty().then_some(()) }).await;
     }
 }
@@ -57,7 +57,7 @@ async fn edits_arrive_and_changes_of_containers_outlast_any_change_of_the_mounts
     app.write(&["conf/a", "conf/b"], "2");
     let id = app.submit(&first).await;
     app.until_prints("db", "cat /conf/* /a.ini", "2xy").await;
-    until_it_says(&app.0.consumer, &id, "/conf/b").await;
+    until_it_says(&app.0.borrower, &id, "/conf/b").await;
     app.submit(&[("db", "")]).await;
     app.until_prints("db", "[ ! -e /conf ]", "").await;
     app.submit(&[("db", "'./conf:/moved:ro', './a.ini:/b.ini'")]).await;
@@ -74,15 +74,15 @@ async fn written_files_come_home_and_later_edits_build_on_them() {
     app.write(&["a.ini"], "0");
     app.submit(&services).await;
     app.until_prints("db", "echo -n 1 >/out/report && echo -n 1 >/a.ini", "").await;
-    app.0.consumer.expect(&["stop", "app"]).await.unwrap();
+    app.0.borrower.expect(&["stop", "app"]).await.unwrap();
     assert_eq!(read(), ["1", "1"]);
 
     app.write(&files, "2");
     app.submit(&services).await;
-    app.0.consumer.expect(&["start", "app"]).await.unwrap();
+    app.0.borrower.expect(&["start", "app"]).await.unwrap();
     app.until_prints("db", "cat /out/report /a.ini", "22").await;
     app.until_prints("db", "echo -n 3 >/out/report && echo -n 3 >/a.ini", "").await;
-    app.0.consumer.expect(&["delete", "app", "--wait"]).await.unwrap();
+    app.0.borrower.expect(&["delete", "app", "--wait"]).await.unwrap();
     assert_eq!(read(), ["3", "3"]);
     app.delete().await;
 }
@@ -114,7 +114,7 @@ async fn containers_keep_their_files_when_they_or_others_join_or_leave() {
 #[tokio::test(flavor = "multi_thread")]
 async fn single_file_becomes_a_volume_only_when_it_is_changed() {
     let Some(app) = App::new().await else { return };
-    let has_volume = || async { app.0.consumer.expect(&["volume", "list"]).await.unwrap().contains("a-ini") };
+    let has_volume = || async { app.0.borrower.expect(&["volume", "list"]).await.unwrap().contains("a-ini") };
     for text in ["1", "2"] {
         app.write(&["a.ini"], text);
         app.submit(&[("db", "'./a.ini:/a.ini'")]).await;
@@ -131,7 +131,7 @@ async fn process_that_is_killed_for_lack_of_memory_is_reported() {
     let Some(app) = App::new().await else { return };
     let id = app.submit(&[("db", "")]).await;
     app.until_prints("db", "busybox dd if=/dev/zero of=/dev/null bs=200M count=1; echo $?", "137").await;
-    until_it_says(&app.0.consumer, &id, "mem_limit").await;
+    until_it_says(&app.0.borrower, &id, "mem_limit").await;
     app.delete().await;
 }
 
@@ -142,9 +142,9 @@ async fn container_sees_only_the_users_files_and_can_delete_them_all() {
     app.submit(&[("db", "'./conf:/conf'")]).await;
     app.until_prints("db", "busybox ls -A /conf", "a").await;
     app.until_prints("db", "busybox rm -f /conf/* /conf/.[!.]*", "").await;
-    app.0.consumer.expect(&["stop", "app"]).await.unwrap();
+    app.0.borrower.expect(&["stop", "app"]).await.unwrap();
     assert!(!app.0.sandbox.path().join("conf/a").exists());
-    app.0.consumer.expect(&["start", "app"]).await.unwrap();
+    app.0.borrower.expect(&["start", "app"]).await.unwrap();
     app.until_prints("db", "busybox ls -A /conf", "").await;
     app.delete().await;
 }
@@ -159,7 +159,7 @@ async fn file_that_stays_at_home_is_replaced_without_a_conflict() {
         app.submit(&[("db", "'./conf:/conf'")]).await;
         app.until_prints("db", "cat /conf/a", round).await;
         app.until_prints("db", "cat /conf/a >/conf/.coverage", "").await;
-        app.0.consumer.expect(&["volume", "fetch", "app"]).await.unwrap();
+        app.0.borrower.expect(&["volume", "fetch", "app"]).await.unwrap();
         assert_eq!(read("conf/.coverage").as_deref(), Some(round));
     }
     assert_eq!(read("conf/.earlier/1/.coverage").as_deref(), Some("0"));

@@ -27,13 +27,13 @@ async fn with_echo(check: impl AsyncFnOnce(&mut Pair, &str)) {
     let mut pair = Pair::new(&container_offer("1200m", 8).replace("0.08", "0"), SETTINGS).await;
     let file = pair.sandbox.path().join("compose.yaml");
     fs::write(&file, ECHO.replace("IMAGE", IMAGE)).unwrap();
-    let id = submit(&pair.consumer, &file).await;
-    running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &file).await;
+    running(&pair.borrower, &id).await;
     let owner = format!("label=io.tombolo.node={}", pair.provider.id());
     let all = docker(&["ps", "--no-trunc", "--filter", &owner, "--format", "{{.ID}} {{.Command}}"]).unwrap();
     let (client, _) = all.lines().find(|line| line.contains("/questions")).unwrap().split_once(' ').unwrap();
     check(&mut pair, client).await;
-    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
 }
 
@@ -45,10 +45,10 @@ fn run(container: &str, script: &str) -> String {
 async fn connection_between_neighbours_needs_no_daemon_and_opens_no_other_port() {
     with_echo(async |pair, client| {
         let is_answered = |word| run(client, "busybox cat /answers").contains(word);
-        pair.consumer.until("/v1/status", |_| is_answered("first")).await.unwrap();
+        pair.borrower.until("/v1/status", |_| is_answered("first")).await.unwrap();
         pair.provider.stop().await.unwrap();
         run(client, "echo second >>/questions");
-        pair.consumer.until("/v1/status", |_| is_answered("second")).await.unwrap();
+        pair.borrower.until("/v1/status", |_| is_answered("second")).await.unwrap();
         pair.provider.start().await.unwrap();
 
         let routes = run(client, "busybox ip route | busybox grep 'dev pod'");
@@ -65,7 +65,7 @@ async fn quiet_connection_outlives_the_default_timeouts_of_the_kernel() {
     with_echo(async |pair, client| {
         // This server only responds once the client has closed its side.
         let ask = || run(client, "echo question | busybox timeout 30 /bin/busybox nc server 8");
-        pair.consumer.until("/v1/status", |_| ask() == "question").await.unwrap();
+        pair.borrower.until("/v1/status", |_| ask() == "question").await.unwrap();
         let containers = docker(&["ps", "-q", "--filter", &format!("label=io.tombolo.node={}", pair.provider.id())]);
         for container in containers.unwrap().lines() {
             let network = format!("--network=container:{container}");
@@ -88,7 +88,7 @@ async fn service_without_a_limit_gets_the_cpu_that_nobody_has_reserved() {
         pair.provider.until("/v1/status", |_| limit() == "700000000").await.unwrap();
         let file = pair.sandbox.path().join("compose.yaml");
         fs::write(&file, fs::read_to_string(&file).unwrap() + "    cpus: 0.25\n").unwrap();
-        submit(&pair.consumer, &file).await;
+        submit(&pair.borrower, &file).await;
         pair.provider.until("/v1/status", |_| limit() == "250000000").await.unwrap();
     })
     .await;
@@ -99,10 +99,10 @@ async fn first_replica_keeps_its_files_when_its_service_is_scaled() {
     with_echo(async |pair, client| {
         run(client, "echo precious >/file");
         for (replicas, host) in [("client=2", "client-1"), ("client=1", "client")] {
-            pair.consumer.expect(&["scale", "echo", replicas]).await.unwrap();
+            pair.borrower.expect(&["scale", "echo", replicas]).await.unwrap();
             let look = || docker(&["exec", client, "/bin/busybox", "cat", "/file", "/etc/hostname"]);
             let is_back = || look().is_some_and(|text| text == format!("precious\n{host}"));
-            pair.consumer.until("/v1/status", |_| is_back()).await.unwrap();
+            pair.borrower.until("/v1/status", |_| is_back()).await.unwrap();
         }
     })
     .await;

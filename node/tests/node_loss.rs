@@ -131,7 +131,7 @@ async fn test_steps(victim: Party) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_consumer_may_vanish_at_any_step() {
+async fn the_borrower_may_vanish_at_any_step() {
     test_steps(Party::C).await;
 }
 
@@ -178,7 +178,7 @@ async fn restarted_node_recovers_without_timeouts() {
         killed.start().await.unwrap();
         let restarted = tokio::time::timeout(std::time::Duration::from_secs(60), async {
             loop {
-                // After a restart, the consumer may use another port.
+                // After a restart, the borrower may use another port.
                 let intent = domains.c.follow(&id, |intent| intent["phase"] == "Running").await.unwrap();
                 if fetch(&intent).await.is_ok_and(|page| page.contains("beta")) {
                     break;

@@ -1,4 +1,4 @@
-//! Twenty simultaneous intents from two consumers, for a provider with capacity for seven.
+//! Twenty simultaneous intents from two borrowers, for a provider with capacity for seven.
 
 use crate::support::{self, available, fetch, has_result, offer, page, resources, rows, text};
 use kernel::Resources;

@@ -42,7 +42,7 @@ fn create_image() -> bool {
     })
 }
 
-/// Creates a consumer with room for one replica, and two providers with room for three: replicas then reach each other in every way.
+/// Creates a borrower with room for one replica, and two providers with room for three: replicas then reach each other in every way.
 async fn three_nodes() -> Option<(Node, Pair)> {
     if !create_image() {
         return None;
@@ -51,8 +51,8 @@ async fn three_nodes() -> Option<(Node, Pair)> {
     let settings = |pods| format!("{SETTINGS}\n{}", container_offer("2", pods));
     let provider = sandbox.create_domain("provider", "test", &settings(2)).await.unwrap();
     let other = sandbox.join("other", &provider, &settings(1)).await.unwrap();
-    let consumer = sandbox.join("consumer", &provider, &settings(1)).await.unwrap();
-    Some((other, Pair { provider, consumer, sandbox }))
+    let borrower = sandbox.join("consumer", &provider, &settings(1)).await.unwrap();
+    Some((other, Pair { provider, borrower, sandbox }))
 }
 
 fn workload(name: &str, more: &str) -> String {
@@ -106,14 +106,14 @@ async fn sender(to: SocketAddr) -> UdpSocket {
 async fn senders_of_datagrams_reach_all_replicas_at_one_address() {
     let Some((_other, pair)) = three_nodes().await else { return };
     let spec = format!("  workloads:\n{}", workload("dns", &format!("replicas: 3, ports: [{ECHO}]")));
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "names", &spec)).await;
-    let names = running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "names", &spec)).await;
+    let names = running(&pair.borrower, &id).await;
     let address = text(&names["addresses"][0], "url").strip_prefix("udp://").unwrap().parse().unwrap();
     let mut hosts = std::collections::BTreeSet::new();
     while hosts.len() < 3 {
         hosts.insert(echo(&sender(address).await, b"?").await);
     }
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,8 +121,8 @@ async fn replicas_with_all_ports_reach_each_other_by_name_and_by_announced_addre
     let Some((_other, mut pair)) = three_nodes().await else { return };
     let workers = workload("worker", &format!("replicas: 3, ports: [{ORDERS}, all]"));
     let spec = format!("  workloads:\n{workers}{}", workload("plain", &format!("ports: [{ORDERS}]")));
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "grid", &spec)).await;
-    let grid = running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "grid", &spec)).await;
+    let grid = running(&pair.borrower, &id).await;
     let workers = ["worker-1", "worker-2", "worker-3"];
     let all_reach_all = async |grid: &Value| {
         for to in workers {
@@ -146,7 +146,7 @@ async fn replicas_with_all_ports_reach_each_other_by_name_and_by_announced_addre
     for from in ["worker-2", "worker-3", "plain"] {
         reaches(&grid, from, &format!("tcp {address}"), "worker-1").await;
     }
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
 }
@@ -157,8 +157,8 @@ async fn one_number_carries_tcp_and_udp_from_this_machine_and_between_workloads(
     let names = ["one", "two", "three", "four"];
     let ports = |name| format!("ports: [{ORDERS}, {ECHO}{}]", if name == "four" { ", all" } else { "" });
     let workloads = names.map(|name| workload(name, &ports(name))).concat();
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "dns", &format!("  workloads:\n{workloads}"))).await;
-    let dns = running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "dns", &format!("  workloads:\n{workloads}"))).await;
+    let dns = running(&pair.borrower, &id).await;
     for to in names {
         let senders = [sender(local(&dns, to, "echo")).await, sender(local(&dns, to, "echo")).await];
         let (small, large) = tokio::join!(echo(&senders[0], b"small"), echo(&senders[1], &[7; 60_000]));
@@ -171,7 +171,7 @@ async fn one_number_carries_tcp_and_udp_from_this_machine_and_between_workloads(
             assert_eq!(order(&dns, from, &format!("udp {to}:7001")).await, "ConnectionRefused", "{from} to {to}");
         }
     }
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     pair.audited().await;
 }
 
@@ -199,15 +199,15 @@ spec:
         fs::write(&file, pod).unwrap();
     };
     write("old");
-    let id = submit(&pair.consumer, &file).await;
-    let socket = sender(local(&running(&pair.consumer, &id).await, "dns", "echo")).await;
+    let id = submit(&pair.borrower, &file).await;
+    let socket = sender(local(&running(&pair.borrower, &id).await, "dns", "echo")).await;
     assert!(echo(&socket, b"first").await.ends_with("old"));
     pair.provider.kill().await.unwrap();
     pair.provider.start().await.unwrap();
     assert!(echo(&socket, b"second").await.ends_with("old"));
     write("new");
-    assert_eq!(submit(&pair.consumer, &file).await, id);
+    assert_eq!(submit(&pair.borrower, &file).await, id);
     while !echo(&socket, b"third").await.ends_with("new") {}
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     pair.audited().await;
 }

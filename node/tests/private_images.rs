@@ -27,8 +27,8 @@ async fn provider_only_runs_images_with_a_shared_login_and_its_own_architecture(
     }
     let pair = Pair::new(&container_offer("2", 8), SETTINGS).await;
     let provider = &pair.provider;
-    let consumer = &pair.consumer;
-    let login = consumer.json(&["library", "login"]).await.unwrap();
+    let borrower = &pair.borrower;
+    let login = borrower.json(&["library", "login"]).await.unwrap();
     let registry = text(&login, "registry");
     let token = text(&login, "token");
     let config = pair.sandbox.path().join("docker");
@@ -55,15 +55,15 @@ async fn provider_only_runs_images_with_a_shared_login_and_its_own_architecture(
     }
 
     submit(provider, &config, &private, &[]).await.unwrap();
-    // The provider has the image now, but not for this customer.
-    let refusal = submit(consumer, &config, &private, &["--name", "refused"]).await.unwrap_err();
+    // The provider has the image now, but not for this borrower.
+    let refusal = submit(borrower, &config, &private, &["--name", "refused"]).await.unwrap_err();
     assert!(refusal.contains("--with-registry-auth"), "{refusal}");
-    submit(consumer, &config, &private, &["--with-registry-auth"]).await.unwrap();
+    submit(borrower, &config, &private, &["--with-registry-auth"]).await.unwrap();
 
-    let output = consumer.command(&["submit", "--image", "library.internal/foreign:1"]).await.unwrap();
+    let output = borrower.command(&["submit", "--image", "library.internal/foreign:1"]).await.unwrap();
     refused(&output, 1, &["built for s390x", "docker build --platform linux/"]);
 
-    for node in [provider, consumer] {
+    for node in [provider, borrower] {
         node.expect(&["delete", "private", "--wait"]).await.unwrap();
     }
     docker(&["rmi", &private]);

@@ -9,18 +9,18 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_sides_list_a_workload_and_a_frozen_provider_does_not_block_the_list() {
-    let Pair { consumer, provider, sandbox, .. } = &Pair::new(&offer("4", "1Gi", 8), "").await;
-    assert!(consumer.expect(&["ps"]).await.unwrap().contains("nothing is running"));
-    for (node, name) in [(consumer, "shop"), (provider, "blog")] {
+    let Pair { borrower, provider, sandbox, .. } = &Pair::new(&offer("4", "1Gi", 8), "").await;
+    assert!(borrower.expect(&["ps"]).await.unwrap().contains("nothing is running"));
+    for (node, name) in [(borrower, "shop"), (provider, "blog")] {
         running(node, &submit(node, &page(sandbox, name)).await).await;
     }
     provider.suspend().await.unwrap();
-    let remote = consumer.json(&["ps"]).await.unwrap();
+    let remote = borrower.json(&["ps"]).await.unwrap();
     provider.resume();
     assert!(remote[0]["provider"].is_string(), "{remote}");
     assert!(remote[0]["memoryBytes"].is_null(), "{remote}");
 
-    for (node, expected) in [(consumer, json!([["shop", true]])), (provider, json!([["shop", false], ["blog", true]]))]
+    for (node, expected) in [(borrower, json!([["shop", true]])), (provider, json!([["shop", false], ["blog", true]]))]
     {
         let is_measured = |all: &serde_json::Value| all[0]["millicores"].is_u64();
         let all = ask_until(|| async { node.json(&["ps"]).await.ok().filter(is_measured) }).await;
@@ -31,8 +31,8 @@ async fn both_sides_list_a_workload_and_a_frozen_provider_does_not_block_the_lis
     }
     let field = format!("workload={:?}", text(&remote[0], "name"));
     ask_until(|| async { provider.log().contains(&field).then_some(()) }).await;
-    consumer.expect(&["delete", "shop", "--wait"]).await.unwrap();
-    assert_eq!(consumer.json(&["ps"]).await.unwrap(), json!([]));
+    borrower.expect(&["delete", "shop", "--wait"]).await.unwrap();
+    assert_eq!(borrower.json(&["ps"]).await.unwrap(), json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,11 +40,11 @@ async fn container_has_labels_and_stays_listed_if_its_provider_restarts_while_it
     if !containers::create_image() {
         return;
     }
-    let Pair { consumer, provider, sandbox, .. } = &mut Pair::new(&container_offer("2", 8), SETTINGS).await;
+    let Pair { borrower, provider, sandbox, .. } = &mut Pair::new(&container_offer("2", 8), SETTINGS).await;
     let file = sandbox.path().join("compose.yaml");
     let service = format!("image: '{IMAGE}', command: [busybox, sleep, '999'], mem_limit: 64m, stop_grace_period: 1s");
     std::fs::write(&file, format!("name: shop\nservices: {{ db: {{ {service} }} }}")).unwrap();
-    running(consumer, &submit(consumer, &file).await).await;
+    running(borrower, &submit(borrower, &file).await).await;
     let before = provider.json(&["ps"]).await.unwrap()[0].clone();
     assert_eq!((text(&before, "name"), &before["images"]), ("shop/db", &json!([IMAGE])));
     let labels = [
@@ -58,7 +58,7 @@ async fn container_has_labels_and_stays_listed_if_its_provider_restarts_while_it
     let command: Vec<_> = ["ps", "--quiet"].into_iter().chain(filters.iter().map(String::as_str)).collect();
     assert_eq!(docker(&command).unwrap().lines().count(), 1);
 
-    consumer.kill().await.unwrap();
+    borrower.kill().await.unwrap();
     provider.stop().await.unwrap();
     provider.start().await.unwrap();
     let after =
@@ -66,7 +66,7 @@ async fn container_has_labels_and_stays_listed_if_its_provider_restarts_while_it
     for field in ["name", "images", "state", "since"] {
         assert_eq!(after[0][field], before[field]);
     }
-    consumer.start().await.unwrap();
-    consumer.expect(&["delete", "shop", "--delete-data", "--wait"]).await.unwrap();
+    borrower.start().await.unwrap();
+    borrower.expect(&["delete", "shop", "--delete-data", "--wait"]).await.unwrap();
     ask_until(|| async { leftovers(provider.id()).is_empty().then_some(()) }).await;
 }

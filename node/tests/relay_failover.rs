@@ -23,8 +23,8 @@ async fn intent_fails_over_to_the_other_supernode() {
     let c = sandbox.join_as("c", &sc, "node", settings).await.unwrap();
     // Make the domains partners at one supernode of each; the other supernodes learn of it.
     sandbox.make_partners(&sc, &sp, "beta", "alpha").await.unwrap();
-    for (consumer_side, provider_side) in [([&sc, &sc2], [&sp, &sp2]), ([&sp, &sp2], [&sc, &sc2])] {
-        for supernode in consumer_side {
+    for (borrower_side, provider_side) in [([&sc, &sc2], [&sp, &sp2]), ([&sp, &sp2], [&sc, &sc2])] {
+        for supernode in borrower_side {
             let all = |table: &Value| provider_side.iter().all(|other| is_connected(table, other.id()));
             supernode.until("/v1/partners", all).await.unwrap();
         }
@@ -38,19 +38,19 @@ async fn intent_fails_over_to_the_other_supernode() {
         supernode.until("/v1/candidates", is_offered).await.unwrap();
     }
     let base = available(&p).await;
-    let mut consumer_side = [sc, sc2];
+    let mut borrower_side = [sc, sc2];
     let mut provider_side = [sp, sp2];
 
     let id = submit(&c, &page(&sandbox, "page")).await;
     running(&c, &id).await;
     let first = seller(&c, |_| true).await;
-    let at = consumer_side.iter().position(|supernode| supernode.id() == first).unwrap();
-    consumer_side[at].kill().await.unwrap();
+    let at = borrower_side.iter().position(|supernode| supernode.id() == first).unwrap();
+    borrower_side[at].kill().await.unwrap();
     let second = seller(&c, |seller| seller != first).await;
-    assert_eq!(second, consumer_side[1 - at].id());
+    assert_eq!(second, borrower_side[1 - at].id());
     assert_eq!(fetch(&running(&c, &id).await).await.unwrap().trim_end(), "hello from beta");
 
-    let relay = &consumer_side[1 - at];
+    let relay = &borrower_side[1 - at];
     let through = seller(relay, |_| true).await;
     let on = provider_side.iter().position(|supernode| supernode.id() == through).unwrap();
     provider_side[on].kill().await.unwrap();

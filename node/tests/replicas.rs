@@ -7,23 +7,23 @@ use tombolo::sandbox::{Node, Sandbox};
 
 use crate::support::{FAST, Pair, intent, offer, page, pages, refused, released, rows, running, sandbox, submit, text};
 
-/// Three providers with room for one replica each, so that a page names its replica, and their consumer.
+/// Three providers with room for one replica each, so that a page names its replica, and their borrower.
 struct Lab {
     providers: Vec<Node>,
-    consumer: Node,
+    borrower: Node,
     sandbox: Sandbox,
 }
 
 impl Lab {
     async fn new(settings: &str) -> Self {
         let sandbox = sandbox();
-        let consumer = sandbox.create_domain("consumer", "test", settings).await.unwrap();
+        let borrower = sandbox.create_domain("consumer", "test", settings).await.unwrap();
         let mut providers = Vec::new();
         for name in ["one", "two", "three"] {
             let settings = format!("{settings}\n{}", offer("1", "1Gi", 1));
-            providers.push(sandbox.join(name, &consumer, &settings).await.unwrap());
+            providers.push(sandbox.join(name, &borrower, &settings).await.unwrap());
         }
-        Self { providers, consumer, sandbox }
+        Self { providers, borrower, sandbox }
     }
 }
 
@@ -65,28 +65,28 @@ async fn while_visiting<T>(url: &str, work: impl Future<Output = T>) -> T {
 #[tokio::test(flavor = "multi_thread")]
 async fn address_and_first_replica_stay_while_a_workload_is_scaled() {
     let mut lab = Lab::new("").await;
-    let id = submit(&lab.consumer, &page(&lab.sandbox, "page")).await;
-    let single = running(&lab.consumer, &id).await;
+    let id = submit(&lab.borrower, &page(&lab.sandbox, "page")).await;
+    let single = running(&lab.borrower, &id).await;
     let url = address(&single);
     let first = &single["workloads"][0];
     assert_eq!(first["endpoints"][0]["url"], url);
     assert_eq!((&single["addresses"][0]["workload"], &single["addresses"][0]["name"]), (&json!("web"), &json!("http")));
 
-    let three = while_visiting(&url, lab.consumer.json(&["scale", "page", "3", "--wait"])).await.unwrap();
+    let three = while_visiting(&url, lab.borrower.json(&["scale", "page", "3", "--wait"])).await.unwrap();
     assert_eq!((address(&three), &three["workloads"][0]["contract"]), (url.clone(), &first["contract"]));
     assert_eq!(visited(&url).await.len(), 3);
-    lab.consumer.expect(&["logs", "page", "--workload", "web-1"]).await.unwrap();
+    lab.borrower.expect(&["logs", "page", "--workload", "web-1"]).await.unwrap();
     for replica in rows(&three["workloads"]) {
         let own = visited(text(&replica["endpoints"][0], "url")).await;
         assert_eq!(own, BTreeSet::from([text(replica, "node").to_owned()]));
     }
 
-    lab.consumer.kill().await.unwrap();
-    lab.consumer.start().await.unwrap();
-    let restarted = running(&lab.consumer, &id).await;
+    lab.borrower.kill().await.unwrap();
+    lab.borrower.start().await.unwrap();
+    let restarted = running(&lab.borrower, &id).await;
     assert_eq!((address(&restarted), &restarted["workloads"][0]["name"]), (url.clone(), &json!("web")));
 
-    let one = while_visiting(&url, lab.consumer.json(&["scale", "page", "web=1", "--wait"])).await.unwrap();
+    let one = while_visiting(&url, lab.borrower.json(&["scale", "page", "web=1", "--wait"])).await.unwrap();
     assert_eq!((address(&one), &one["workloads"][0]["contract"]), (url.clone(), &first["contract"]));
     assert_eq!(one["workloads"][0]["endpoints"], first["endpoints"]);
     assert_eq!(visited(&url).await, BTreeSet::from([text(first, "node").to_owned()]));
@@ -98,8 +98,8 @@ async fn address_and_first_replica_stay_while_a_workload_is_scaled() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_connection_fails_when_providers_are_silent_or_gone() {
     let mut lab = Lab::new("").await;
-    let id = submit(&lab.consumer, &pages(&lab.sandbox, "page", 3)).await;
-    let url = address(&running(&lab.consumer, &id).await);
+    let id = submit(&lab.borrower, &pages(&lab.sandbox, "page", 3)).await;
+    let url = address(&running(&lab.borrower, &id).await);
     assert_eq!(visited(&url).await.len(), 3);
     let ids = |nodes: &[Node]| nodes.iter().map(|node| node.id().to_owned()).collect::<BTreeSet<_>>();
     lab.providers[0].suspend().await.unwrap();
@@ -141,7 +141,7 @@ async fn chosen_port_at_the_configured_address_serves_several_replicas_once_it_i
 #[tokio::test(flavor = "multi_thread")]
 async fn scale_and_delete_refuse_mistakes_before_they_change_anything() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
-    let node = &pair.consumer;
+    let node = &pair.borrower;
     let mut ids = Vec::new();
     for name in ["one", "two"] {
         ids.push(submit(node, &page(&pair.sandbox, name)).await);

@@ -33,10 +33,10 @@ async fn with_shop(check: impl AsyncFnOnce(&mut Pair)) {
     let mut pair = Pair::new(&offer, SETTINGS).await;
     let file = pair.sandbox.path().join("compose.yaml");
     fs::write(&file, SHOP.replace("IMAGE", IMAGE)).unwrap();
-    let id = submit(&pair.consumer, &file).await;
-    running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &file).await;
+    running(&pair.borrower, &id).await;
     check(&mut pair).await;
-    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
 }
 
@@ -59,7 +59,7 @@ async fn in_db(node: &Node, words: &[&str]) -> Output {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn service_in_a_shared_pod_has_its_own_log_commands_and_restart() {
-    with_shop(async |Pair { consumer: node, .. }| {
+    with_shop(async |Pair { borrower: node, .. }| {
         eventually(async || log(node, "my_db").await == "db\n" && log(node, "web").await == "web\n").await;
         assert_eq!(
             in_db(node, &["--user", "1234", "--", "sh", "-c", "echo $NAME; busybox id -u"]).await.stdout,
@@ -80,7 +80,7 @@ async fn service_in_a_shared_pod_has_its_own_log_commands_and_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_off_container_repairs_a_crashing_service_and_is_always_removed() {
-    with_shop(async |Pair { consumer: node, provider, .. }| {
+    with_shop(async |Pair { borrower: node, provider, .. }| {
         let label = format!("label=io.tombolo.node={}", provider.id());
         let is_removed =
             async || docker(&["ps", "-aq", "--filter", &label, "--filter", "name=once"]).unwrap().is_empty();
@@ -113,7 +113,7 @@ async fn one_off_container_repairs_a_crashing_service_and_is_always_removed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn service_that_starts_later_is_reachable_without_its_owner() {
-    with_shop(async |Pair { consumer: node, provider, .. }| {
+    with_shop(async |Pair { borrower: node, provider, .. }| {
         let fetch = ["busybox", "wget", "-qO-", "page"];
         for (command, answers) in [("stop", false), ("start", true)] {
             node.expect(&[command, "shop", "page"]).await.unwrap();
@@ -131,7 +131,7 @@ async fn service_that_starts_later_is_reachable_without_its_owner() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn name_of_a_removed_service_does_not_lead_to_another_one() {
-    with_shop(async |Pair { consumer: node, sandbox, .. }| {
+    with_shop(async |Pair { borrower: node, sandbox, .. }| {
         let output = node.command(&["stop", "shop", "web"]).await.unwrap();
         assert!(output.stderr.contains("my-db will restart"), "{output:?}");
         let file = sandbox.path().join("compose.yaml");

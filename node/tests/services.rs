@@ -169,23 +169,23 @@ async fn a_workload_logs_in_at_a_service_and_its_account_stays_until_it_is_delet
     let service = Service::new(&pair.sandbox);
     service.offer(&pair.provider).await;
     // The service is down at first: the command fails, and runs again.
-    let id = submit(&pair.consumer, &login(&pair.sandbox, "login")).await;
+    let id = submit(&pair.borrower, &login(&pair.sandbox, "login")).await;
     let is_refused = |intent: &Value| text(intent, "reason").contains("workload 'job'");
-    pair.consumer.follow(&id, is_refused).await.unwrap();
+    pair.borrower.follow(&id, is_refused).await.unwrap();
     let folder = service.start();
-    let intent = pair.consumer.follow(&id, |intent| intent["phase"] == "Succeeded").await.unwrap();
+    let intent = pair.borrower.follow(&id, |intent| intent["phase"] == "Succeeded").await.unwrap();
     let names: Vec<_> = rows(&intent["workloads"]).iter().map(|workload| text(workload, "name")).collect();
     assert_eq!(names, ["job", "db"]);
 
     seats_are_free(&pair.provider).await;
-    delete_account(&pair.consumer, "login", &pair.provider, &folder).await;
+    delete_account(&pair.borrower, "login", &pair.provider, &folder).await;
     support::released(&pair.provider).await;
     pair.stop().await;
-    for node in [&pair.provider, &pair.consumer] {
+    for node in [&pair.provider, &pair.borrower] {
         has_no_secret(node.dir());
         assert!(!node.log().contains(SECRET), "{}", node.log());
     }
-    support::audit(&pair.provider, &pair.consumer).await;
+    support::audit(&pair.provider, &pair.borrower).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -210,15 +210,15 @@ async fn accounts_survive_restarts_and_failures_of_their_commands_are_repeated()
     service.offer(&pair.provider).await;
     let folder = service.start();
     fs::write(folder.join("closed"), "").unwrap();
-    let id = submit(&pair.consumer, &page_with_account(&pair.sandbox)).await;
+    let id = submit(&pair.borrower, &page_with_account(&pair.sandbox)).await;
     let has_reason = |intent: &Value| {
         ["service 'db'", "the provider cannot create an account"]
             .iter()
             .all(|part| text(intent, "reason").contains(part))
     };
-    pair.consumer.follow(&id, has_reason).await.unwrap();
+    pair.borrower.follow(&id, has_reason).await.unwrap();
     fs::remove_file(folder.join("closed")).unwrap();
-    let intent = running(&pair.consumer, &id).await;
+    let intent = running(&pair.borrower, &id).await;
     fetch(&intent).await.unwrap();
     assert!(pair.provider.log().contains("add.sh"), "the log names the failed command:\n{}", pair.provider.log());
     let account = accounts(&folder);
@@ -228,28 +228,28 @@ async fn accounts_survive_restarts_and_failures_of_their_commands_are_repeated()
     pair.provider.start().await.unwrap();
 
     for _ in 0..2 {
-        for node in [&mut pair.provider, &mut pair.consumer] {
+        for node in [&mut pair.provider, &mut pair.borrower] {
             node.kill().await.unwrap();
             node.start().await.unwrap();
         }
-        running(&pair.consumer, &id).await;
-        succeeds(&pair.consumer, &login(&pair.sandbox, "again")).await;
-        pair.consumer.expect(&["delete", "again", "--delete-data", "--wait"]).await.unwrap();
+        running(&pair.borrower, &id).await;
+        succeeds(&pair.borrower, &login(&pair.sandbox, "again")).await;
+        pair.borrower.expect(&["delete", "again", "--delete-data", "--wait"]).await.unwrap();
         pair.provider.until("/v1/status", |_| accounts(&folder).len() == 1).await.unwrap();
         assert!(accounts(&folder).contains(&account[0]), "{:?}", accounts(&folder));
     }
 
     // Its data may still be of use.
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     pair.provider.until("/v1/allocations", |all| rows(all).iter().any(|row| row["status"] == "Kept")).await.unwrap();
     assert!(accounts(&folder).contains(&account[0]));
-    pair.consumer.expect(&["intents", "restore", &id]).await.unwrap();
-    fetch(&running(&pair.consumer, &id).await).await.unwrap();
+    pair.borrower.expect(&["intents", "restore", &id]).await.unwrap();
+    fetch(&running(&pair.borrower, &id).await).await.unwrap();
     assert!(accounts(&folder).contains(&account[0]));
 
     // The account is removed even if that fails at first, and the node stops meanwhile.
     fs::write(folder.join("stuck"), "").unwrap();
-    pair.consumer.expect(&["delete", &id, "--delete-data"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--delete-data"]).await.unwrap();
     pair.provider.kill().await.unwrap();
     pair.provider.start().await.unwrap();
     assert!(accounts(&folder).contains(&account[0]));
@@ -282,9 +282,9 @@ async fn containers_get_their_account_as_variables_and_files() {
   uses: [{{ name: db, service: login }}]
 "
     );
-    succeeds(&pair.consumer, &intent(&pair.sandbox, "job", &spec)).await;
+    succeeds(&pair.borrower, &intent(&pair.sandbox, "job", &spec)).await;
     seats_are_free(&pair.provider).await;
-    delete_account(&pair.consumer, "job", &pair.provider, &folder).await;
+    delete_account(&pair.borrower, "job", &pair.provider, &folder).await;
     pair.audited().await;
 }
 

@@ -39,7 +39,7 @@ async fn a_stopped_daemon_carries_the_last_writes_of_workloads_that_are_shutting
     for name in applications {
         let file = pair.sandbox.path().join("compose.yaml");
         fs::write(&file, SHOP.replace("IMAGE", IMAGE).replace("NAME", name)).unwrap();
-        running(&pair.consumer, &submit(&pair.consumer, &file).await).await;
+        running(&pair.borrower, &submit(&pair.borrower, &file).await).await;
     }
     let node = format!("label=io.tombolo.node={}", pair.provider.id());
     let inside = |name: &str, service: &str, script: &str| {
@@ -56,7 +56,7 @@ async fn a_stopped_daemon_carries_the_last_writes_of_workloads_that_are_shutting
     let process = Pid::from_raw(pair.provider.process_id().unwrap().try_into().unwrap()).unwrap();
     let mut stops = Vec::new();
     for name in applications {
-        let mut stop = pair.consumer.program();
+        let mut stop = pair.borrower.program();
         stops.push(stop.args(["stop", name]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
         ask_until(|| async { inside(name, "web", "cat /stopping") }).await;
         kill_process(process, Signal::TERM).unwrap();
@@ -71,9 +71,9 @@ async fn a_stopped_daemon_carries_the_last_writes_of_workloads_that_are_shutting
     pair.provider.start().await.unwrap();
     stops[1].wait().await.unwrap();
     for name in applications {
-        pair.consumer.expect(&["start", name]).await.unwrap();
+        pair.borrower.expect(&["start", name]).await.unwrap();
         let read = ["exec", name, "db", "-n", "--", "sh", "-c", "cat /data/state; true"];
-        assert_eq!(ask_until(|| async { pair.consumer.expect(&read).await.ok() }).await.trim(), "saved", "{name}");
-        pair.consumer.expect(&["delete", name, "--delete-data", "--wait"]).await.unwrap();
+        assert_eq!(ask_until(|| async { pair.borrower.expect(&read).await.ok() }).await.trim(), "saved", "{name}");
+        pair.borrower.expect(&["delete", name, "--delete-data", "--wait"]).await.unwrap();
     }
 }

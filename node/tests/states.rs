@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::support::{FAST, borders::TwoDomains, intent, offer, page, rows, running, sandbox, submit, text};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_customer_sees_the_partner_its_events_and_its_use() {
+async fn a_borrower_sees_the_partner_its_events_and_its_use() {
     let all = TwoDomains::new(&offer("2", "512Mi", 10), FAST).await;
     let id = submit(&all.c, &page(&all.sandbox, "hello")).await;
     let shown = running(&all.c, &id).await;

@@ -5,7 +5,7 @@ use crate::support::{
     self, Pair, available, fetch, live_allocations, live_contracts, offer, resources, rows, running, text,
 };
 
-/// The actors of each step: `C` is the consumer, `P` the provider. Actors of the same step may come in any order.
+/// The actors of each step: `C` is the borrower, `P` the provider. Actors of the same step may come in any order.
 const STORY_ONE: &[(u64, &[(char, &str)])] = &[
     (1, &[('C', "SH")]),
     (2, &[('C', "NO")]),
@@ -43,29 +43,29 @@ const STORY_ONE: &[(u64, &[(char, &str)])] = &[
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recorded_story_is_the_table_of_story_one_and_all_is_given_back() {
     let pair = Pair::new(&offer("4", "4Gi", 32), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let before = available(provider).await;
 
     // Submit the project's own example, as a user would.
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/hello.yaml");
-    let printed = consumer.expect(&["submit", file, "--wait", "-v"]).await.unwrap();
+    let printed = borrower.expect(&["submit", file, "--wait", "-v"]).await.unwrap();
     let id = printed.lines().next().unwrap().to_owned();
     assert!(printed.contains("step 31"), "a line for each step: {printed}");
-    let intent = running(consumer, &id).await;
+    let intent = running(borrower, &id).await;
 
-    check_story(&intent, consumer.id(), provider.id());
+    check_story(&intent, borrower.id(), provider.id());
 
     let page = fetch(&intent).await.unwrap();
     assert_eq!(page.trim_end(), format!("hello from {}", provider.id()));
     assert_eq!(intent["workloads"][0]["node"], provider.id());
     assert_eq!(intent["workloads"][0]["status"], "Running");
 
-    let contracts = live_contracts(consumer).await;
+    let contracts = live_contracts(borrower).await;
     assert_eq!(contracts.len(), 1);
     assert_eq!(contracts, live_contracts(provider).await, "the same contract and digest at both");
     let active = |kind: &str| vec![(kind.to_owned(), "Active".to_owned())];
-    assert_eq!(live_allocations(consumer).await, active("VirtualNode"));
+    assert_eq!(live_allocations(borrower).await, active("VirtualNode"));
     assert_eq!(live_allocations(provider).await, active("Node"));
 
     // The flavour shrank by exactly the partition.
@@ -74,9 +74,9 @@ async fn a_recorded_story_is_the_table_of_story_one_and_all_is_given_back() {
     assert!(!partition.is_zero());
     assert_eq!(available(provider).await.checked_add(&partition), Some(before));
 
-    consumer.expect(&["delete", "hello", "--wait"]).await.unwrap();
+    borrower.expect(&["delete", "hello", "--wait"]).await.unwrap();
     assert_eq!(available(provider).await, before, "the whole capacity is available again");
-    support::released(consumer).await;
+    support::released(borrower).await;
     support::released(provider).await;
     pair.audited().await;
 }
@@ -84,15 +84,15 @@ async fn a_recorded_story_is_the_table_of_story_one_and_all_is_given_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_intent_uses_known_candidates_without_a_query() {
     let pair = Pair::new(&offer("4", "4Gi", 32), "").await;
-    let first = support::submit(&pair.consumer, &support::page(&pair.sandbox, "first")).await;
-    running(&pair.consumer, &first).await;
-    let second = support::submit(&pair.consumer, &support::page(&pair.sandbox, "second")).await;
-    let second = running(&pair.consumer, &second).await;
+    let first = support::submit(&pair.borrower, &support::page(&pair.sandbox, "first")).await;
+    running(&pair.borrower, &first).await;
+    let second = support::submit(&pair.borrower, &support::page(&pair.sandbox, "second")).await;
+    let second = running(&pair.borrower, &second).await;
     let steps: Vec<_> = rows(&second["steps"]).iter().filter_map(|step| step["step"].as_u64()).collect();
     assert!(steps.contains(&5), "known candidates are used without a query: {steps:?}");
     assert!(!steps.contains(&7), "known candidates are used without a query: {steps:?}");
-    assert_eq!(live_contracts(&pair.consumer).await.len(), 2, "a pair of nodes can have several contracts");
-    assert_eq!(live_contracts(&pair.consumer).await, live_contracts(&pair.provider).await);
+    assert_eq!(live_contracts(&pair.borrower).await.len(), 2, "a pair of nodes can have several contracts");
+    assert_eq!(live_contracts(&pair.borrower).await, live_contracts(&pair.provider).await);
     assert!(fetch(&second).await.unwrap().contains(pair.provider.id()));
     pair.audited().await;
 }
@@ -117,10 +117,10 @@ async fn an_intent_runs_on_its_own_node_if_it_fits() {
 
 /// Checks that the recorded steps match the table: the same steps, actors and order.
 #[track_caller]
-fn check_story(intent: &serde_json::Value, consumer: &str, provider: &str) {
+fn check_story(intent: &serde_json::Value, borrower: &str, provider: &str) {
     assert_eq!(intent["story"], 1);
     let role_of = |node: &str| match node {
-        node if node == consumer => 'C',
+        node if node == borrower => 'C',
         node if node == provider => 'P',
         other => panic!("unexpected node {other}"),
     };

@@ -40,7 +40,7 @@ async fn both_sides_report_usage_that_outlasts_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_with_the_same_name_are_separate_customers_in_all_reports() {
+async fn members_with_the_same_name_are_separate_borrowers_in_all_reports() {
     let sandbox = crate::support::sandbox();
     let lab = sandbox.create_domain("lab", "test", &offer("2", "512Mi", 10)).await.unwrap();
     let mut laptops = Vec::new();

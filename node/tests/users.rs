@@ -262,7 +262,7 @@ async fn backup_that_the_owner_restores_belongs_to_its_user_again() {
     }
     let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
     let pair = Pair::new(&offer, &FAST.replace("[vfabric]\n", SETTINGS)).await;
-    let node = &pair.consumer;
+    let node = &pair.borrower;
     let ana = User::new(node, "ana").await;
     let ben = User::new(node, "ben").await;
     let file = pair.sandbox.path().join("notes.yaml").display().to_string();

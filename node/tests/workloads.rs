@@ -14,7 +14,7 @@ const PRINTED: &[&str] = &["argument 1: red", "argument 2: green", "step 1 of 3"
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_runs_to_its_end_elsewhere_and_its_log_is_read_here() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let before = available(provider).await;
     let spec = "  workloads:
@@ -26,18 +26,18 @@ async fn a_command_runs_to_its_end_elsewhere_and_its_log_is_read_here() {
 ";
     let file = intent(&pair.sandbox, "batch", spec);
     // The command succeeds at once, which `--wait` accepts like running.
-    consumer.expect(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
-    let list = consumer.get("/v1/intents").await.unwrap();
+    borrower.expect(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
+    let list = borrower.get("/v1/intents").await.unwrap();
     let id = text(&list[0], "id").to_owned();
-    let intent = consumer.follow(&id, |intent| intent["phase"] == "Succeeded").await.unwrap();
+    let intent = borrower.follow(&id, |intent| intent["phase"] == "Succeeded").await.unwrap();
     let workload = &intent["workloads"][0];
     assert_eq!((text(workload, "status"), text(workload, "node")), ("Succeeded", provider.id()));
     // The contract has ended, so nothing more is paid.
-    support::released(consumer).await;
+    support::released(borrower).await;
     support::restored(provider, &before).await;
 
     // `logs -f` prints the log of an ended workload, and ends.
-    let logs = consumer.expect(&["logs", "batch", "-f"]).await.unwrap();
+    let logs = borrower.expect(&["logs", "batch", "-f"]).await.unwrap();
     let mut lines: Vec<_> = logs.lines().collect();
     assert_eq!(lines.remove(0), format!("batch on {}", provider.id()));
     // Standard output and standard error arrive separately, so lines may be in another order.
@@ -45,7 +45,7 @@ async fn a_command_runs_to_its_end_elsewhere_and_its_log_is_read_here() {
     let mut printed = PRINTED.to_vec();
     printed.sort_unstable();
     assert_eq!(lines, printed);
-    consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     assert_eq!(available(provider).await, before);
     pair.audited().await;
 }
@@ -93,27 +93,27 @@ async fn a_failed_job_keeps_its_reason_and_its_log_over_restarts_and_does_not_ru
     let spec = |restart: &str| {
         format!("  workloads: [{{ name: w, wasm: ./fails.wasm, resources: {{ cpu: 100m, memory: 64Mi }}{restart} }}]\n")
     };
-    let once = submit(&pair.consumer, &intent(&pair.sandbox, "once", &spec(", restart: never"))).await;
-    pair.consumer.follow(&once, |intent| intent["phase"] == "Failed").await.unwrap();
-    support::released(&pair.consumer).await;
+    let once = submit(&pair.borrower, &intent(&pair.sandbox, "once", &spec(", restart: never"))).await;
+    pair.borrower.follow(&once, |intent| intent["phase"] == "Failed").await.unwrap();
+    support::released(&pair.borrower).await;
     for _ in 0..2 {
-        let shown = pair.consumer.expect(&["intents", "show", "once"]).await.unwrap();
+        let shown = pair.borrower.expect(&["intents", "show", "once"]).await.unwrap();
         assert!(shown.contains("\nfailed: w "), "{shown}");
         assert!(shown.contains("ended with an error"), "{shown}");
-        assert_eq!(pair.consumer.expect(&["logs", "once"]).await.unwrap(), "no database\n");
-        for node in [&mut pair.provider, &mut pair.consumer] {
+        assert_eq!(pair.borrower.expect(&["logs", "once"]).await.unwrap(), "no database\n");
+        for node in [&mut pair.provider, &mut pair.borrower] {
             node.stop().await.unwrap();
             node.start().await.unwrap();
         }
     }
     support::released(&pair.provider).await;
     support::restored(&pair.provider, &before).await;
-    assert_eq!(pair.consumer.expect(&["delete", "once", "--wait"]).await.unwrap().lines().count(), 1);
+    assert_eq!(pair.borrower.expect(&["delete", "once", "--wait"]).await.unwrap().lines().count(), 1);
 
     // A workload that is restarted repeatedly shows the reason.
-    let loops = submit(&pair.consumer, &intent(&pair.sandbox, "loops", &spec(""))).await;
+    let loops = submit(&pair.borrower, &intent(&pair.sandbox, "loops", &spec(""))).await;
     let has_reason = |intent: &Value| text(intent, "reason").contains("ended with an error; restarting it");
-    let intent = pair.consumer.follow(&loops, has_reason).await.unwrap();
+    let intent = pair.borrower.follow(&loops, has_reason).await.unwrap();
     assert_eq!(intent["phase"], "Deploying", "{intent:#}");
     pair.audited().await;
 }
@@ -125,21 +125,21 @@ async fn wait_tells_whether_a_job_has_succeeded() {
     for (name, code) in [("batch", 0), ("fails", 1)] {
         let resources = "resources: { cpu: 100m, memory: 64Mi }";
         let spec = format!("  workloads: [{{ name: w, wasm: ./{name}.wasm, restart: never, {resources} }}]\n");
-        submit(&pair.consumer, &intent(&pair.sandbox, name, &spec)).await;
-        let waited = pair.consumer.command(&["wait", name]).await.unwrap();
+        submit(&pair.borrower, &intent(&pair.sandbox, name, &spec)).await;
+        let waited = pair.borrower.command(&["wait", name]).await.unwrap();
         assert_eq!(waited.code, Some(code), "{waited:?}");
     }
-    running(&pair.consumer, &submit(&pair.consumer, &pages(&pair.sandbox, "page", 1)).await).await;
-    let waited = pair.consumer.command(&["wait", "page", "--timeout", "100ms"]).await.unwrap();
+    running(&pair.borrower, &submit(&pair.borrower, &pages(&pair.sandbox, "page", 1)).await).await;
+    let waited = pair.borrower.command(&["wait", "page", "--timeout", "100ms"]).await.unwrap();
     support::refused(&waited, 1, &["page is still Running"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_followed_log_goes_on_as_the_workload_prints() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let id = submit(&pair.consumer, &pages(&pair.sandbox, "page", 1)).await;
-    let intent = running(&pair.consumer, &id).await;
-    let mut following = pair.consumer.program().args(["logs", "page", "-f"]).stdout(Stdio::piped()).spawn().unwrap();
+    let id = submit(&pair.borrower, &pages(&pair.sandbox, "page", 1)).await;
+    let intent = running(&pair.borrower, &id).await;
+    let mut following = pair.borrower.program().args(["logs", "page", "-f"]).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(following.stdout.take().unwrap()).lines();
     // Each request logs one line; wait for it before the next request.
     for _ in 0..3 {
@@ -154,12 +154,12 @@ async fn a_followed_log_goes_on_as_the_workload_prints() {
 async fn replicas_run_all_or_none() {
     // Capacity for two replicas of half a core.
     let pair = Pair::new(&offer("1", "4Gi", 8), "").await;
-    let consumer = &pair.consumer;
+    let borrower = &pair.borrower;
     let provider = &pair.provider;
     let before = available(provider).await;
 
-    let three = submit(consumer, &support::without_wait(pages(&pair.sandbox, "three", 3))).await;
-    let three = consumer.follow(&three, has_result).await.unwrap();
+    let three = submit(borrower, &support::without_wait(pages(&pair.sandbox, "three", 3))).await;
+    let three = borrower.follow(&three, has_result).await.unwrap();
     assert_eq!(three["phase"], "Failed", "{three:#}");
     assert!(text(&three, "reason").contains("Unavailable"), "{three:#}");
     support::released(provider).await;
@@ -168,8 +168,8 @@ async fn replicas_run_all_or_none() {
     let table = provider.get("/v1/contracts").await.unwrap();
     assert!(rows(&table).is_empty(), "no contract is made if only some replicas fit: {table:#}");
 
-    let two = submit(consumer, &pages(&pair.sandbox, "two", 2)).await;
-    let two = running(consumer, &two).await;
+    let two = submit(borrower, &pages(&pair.sandbox, "two", 2)).await;
+    let two = running(borrower, &two).await;
     let workloads = rows(&two["workloads"]);
     assert_eq!(workloads.len(), 2, "{two:#}");
     for workload in workloads {
@@ -177,8 +177,8 @@ async fn replicas_run_all_or_none() {
         let url = workload["endpoints"][0]["url"].as_str().unwrap();
         assert!(reqwest::get(url).await.unwrap().text().await.unwrap().contains(provider.id()));
     }
-    assert_eq!(live_contracts(consumer).await, live_contracts(provider).await);
-    consumer.expect(&["delete", "two", "--wait"]).await.unwrap();
+    assert_eq!(live_contracts(borrower).await, live_contracts(provider).await);
+    borrower.expect(&["delete", "two", "--wait"]).await.unwrap();
     assert_eq!(available(provider).await, before);
     pair.audited().await;
 }
@@ -195,13 +195,13 @@ async fn an_intent_with_several_workloads_runs_each() {
       wasm: ./batch.wasm
       resources: { cpu: 200m, memory: 64Mi }
 ";
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "both", spec)).await;
-    let both = running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "both", spec)).await;
+    let both = running(&pair.borrower, &id).await;
     assert_eq!(rows(&both["workloads"]).len(), 2);
     let logs = format!("/v1/intents/{id}/logs?workload=batch");
-    let logs = pair.consumer.until(&logs, |chunk| rows(&chunk["lines"]).len() >= 5).await.unwrap();
+    let logs = pair.borrower.until(&logs, |chunk| rows(&chunk["lines"]).len() >= 5).await.unwrap();
     assert!(text(&logs["lines"][0], "text").contains(pair.provider.id()));
-    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    pair.borrower.expect(&["delete", &id, "--wait"]).await.unwrap();
     pair.audited().await;
 }
 
@@ -220,21 +220,21 @@ async fn price_and_place_limits_are_respected() {
     ];
     for (name, condition) in cases {
         let file = support::without_wait(intent(&pair.sandbox, name, &format!("{workload}{condition}")));
-        let id = submit(&pair.consumer, &file).await;
-        let failed = pair.consumer.follow(&id, has_result).await.unwrap();
+        let id = submit(&pair.borrower, &file).await;
+        let failed = pair.borrower.follow(&id, has_result).await.unwrap();
         assert_eq!(failed["phase"], "Failed", "{failed:#}");
         assert!(text(&failed, "reason").len() > 10, "{failed:#}");
     }
     let allowed = "  price: { max: 0.05, currency: EUR, period: hour }\n  where: { location: IT }\n";
-    let id = submit(&pair.consumer, &intent(&pair.sandbox, "allowed", &format!("{workload}{allowed}"))).await;
-    running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &intent(&pair.sandbox, "allowed", &format!("{workload}{allowed}"))).await;
+    running(&pair.borrower, &id).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_browser_opens_a_page_under_its_own_host_name() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
-    let id = submit(&pair.consumer, &pages(&pair.sandbox, "hello", 1)).await;
-    let running = running(&pair.consumer, &id).await;
+    let id = submit(&pair.borrower, &pages(&pair.sandbox, "hello", 1)).await;
+    let running = running(&pair.borrower, &id).await;
     let endpoint = &running["workloads"][0]["endpoints"][0];
     let url = text(endpoint, "url");
     let page = text(endpoint, "page");

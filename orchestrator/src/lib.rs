@@ -15,13 +15,13 @@
 //! Replicas of one intent are placed all or nothing: the orchestrator purchases nothing before REAR holds capacity for
 //! every replica, and deploys nothing before every purchase succeeded. If one replica finds no capacity, the
 //! orchestrator releases everything and retries later (`replica/search/waiting.rs`). If a provider limits the orders of
-//! one buyer, the orchestrator sends its orders in portions. Once all replicas have had a place, the orchestrator
+//! one borrower, the orchestrator sends its orders in portions. Once all replicas have had a place, the orchestrator
 //! replaces lost replicas individually. It doesn't replace replicas that ended by themselves: it releases their
 //! capacity and keeps their exit status with the intent (`replica/lifecycle/finished.rs`).
 //!
 //! # Its part in the protocol
 //!
-//! The orchestrator sends no message to another node. It performs the buyer's first and last steps: it decides when a
+//! The orchestrator sends no message to another node. It performs the borrower's first and last steps: it decides when a
 //! replica needs capacity, and deploys the replica once the capacity has been bought. The manager `rear` does the steps
 //! in between. Its responses arrive at `Manager::handle_message` in `manager.rs`.
 //!

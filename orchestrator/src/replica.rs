@@ -22,7 +22,7 @@
 //! - The *row* of an intent is the record from which it is restored when this node restarts. `cx.is_dirty` has the row
 //!   written again, `cx.changed` notifies the intent's watchers, and `cx.mark_changed` does both.
 //! - A *slot* is a replica that runs the tasks of a job, one after another.
-//! - A *guest* is a workload on borrowed capacity that the lender may take back after giving *notice*.
+//! - A *guest* is a workload on borrowed capacity that the provider may take back after giving *notice*.
 //! - Data is *idle* while a provider keeps it and no replica uses it. A replica *claims* idle data to start on it. Data
 //!   is *overdue* if its provider still keeps it after the promised time, and may delete it at any moment.
 //!

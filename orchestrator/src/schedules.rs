@@ -39,8 +39,8 @@ pub struct PastRun {
     pub arrived: Time,
     /// The phase of the run's intent.
     pub phase: Phase,
-    /// Whether the run has yet to start, and is waiting for a lender.
-    pub awaits_lender: bool,
+    /// Whether the run has yet to start, and is waiting for a provider.
+    pub awaits_provider: bool,
 }
 
 impl PastRun {
@@ -163,8 +163,14 @@ impl Manager {
     fn runs_of(&self, intent: IntentId, schedule: &str) -> Vec<PastRun> {
         let runs = self.known().filter_map(|(id, state)| {
             let run = state.intent().run.as_ref().filter(|run| run.of == intent && run.schedule == schedule)?;
-            let awaits_lender = state.placer.queue.expects_capacity(&state.set);
-            Some(PastRun { id, at: run.at, arrived: state.set.timeline.arrived(), phase: state.phase(), awaits_lender })
+            let awaits_provider = state.placer.queue.expects_capacity(&state.set);
+            Some(PastRun {
+                id,
+                at: run.at,
+                arrived: state.set.timeline.arrived(),
+                phase: state.phase(),
+                awaits_provider,
+            })
         });
         runs.collect()
     }
@@ -195,9 +201,9 @@ fn plan(view: &ScheduleView, now: Time) -> Plan {
             Overlap::Allow => {
                 // Runs with volumes can't overlap, since each run takes over the volumes of the previous run.
                 let has_volumes = schedule.workloads.iter().any(|component| component.workload.declares_volumes());
-                // While a lender is closed, a night's runs would fill the node's table of intents, and then all start
+                // While a provider is closed, a night's runs would fill the node's table of intents, and then all start
                 // at once.
-                let would_pile_up = unended.iter().any(|run| run.awaits_lender);
+                let would_pile_up = unended.iter().any(|run| run.awaits_provider);
                 if has_volumes || would_pile_up {
                     plan.start = None;
                 }
@@ -250,7 +256,7 @@ mod tests {
             at: Time(hour * HOUR),
             arrived: Time(hour * HOUR),
             phase: *phase,
-            awaits_lender: *phase == Phase::Discovering,
+            awaits_provider: *phase == Phase::Discovering,
         });
         let runs: Vec<_> = runs.collect();
         let since = runs.iter().map(|run| run.at).max().unwrap_or(Time(HOUR));
@@ -285,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_do_not_pile_up_while_a_lender_is_closed() {
+    fn runs_do_not_pile_up_while_a_provider_is_closed() {
         let waiting = |overlap| planned(&view(overlap, &[(1, 2, Phase::Discovering)]), 3 * HOUR);
         assert_eq!(waiting(Overlap::Allow), (None, vec![]));
         assert_eq!(waiting(Overlap::Replace), (Some(3), vec![1]));

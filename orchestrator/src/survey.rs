@@ -389,7 +389,7 @@ impl Diagnosis {
 
         let is_worth_telling = named.iter().any(|(name, obstacle)| {
             let is_unmet = matches!(obstacle, Obstacle::Unmet(_) | Obstacle::OverLimit(_));
-            let has_withdrawn = *obstacle == Obstacle::NoOffer(Access::Open) && is_lender(name, providers);
+            let has_withdrawn = *obstacle == Obstacle::NoOffer(Access::Open) && lends_a_zone(name, providers);
             is_unmet || has_withdrawn || *obstacle == Obstacle::NoOffer(Access::Draining)
         });
         if !is_worth_telling {
@@ -400,7 +400,7 @@ impl Diagnosis {
         // for it, or if it lends to this domain.
         named.retain(|(name, obstacle)| {
             let offers_nothing = matches!(obstacle, Obstacle::NoOffer(Access::Open | Access::Unshared));
-            !offers_nothing || asks_for_domain(selector, name) || is_lender(name, providers)
+            !offers_nothing || asks_for_domain(selector, name) || lends_a_zone(name, providers)
         });
         Self::new(named, providers, local_build, Subject::Replica)
     }
@@ -513,7 +513,7 @@ fn has_matching_offer(intent: &Intent, providers: &[Provider]) -> bool {
 }
 
 /// Returns whether the provider with this name lends a zone to this domain.
-fn is_lender(name: &str, providers: &[Provider]) -> bool {
+fn lends_a_zone(name: &str, providers: &[Provider]) -> bool {
     providers.iter().any(|provider| provider.name == name && !provider.limits.is_empty())
 }
 

@@ -30,9 +30,9 @@ impl FromIterator<bool> for ContainerSet {
 /// The CPU that nobody has reserved, in thousandths of a core. Burstable containers must stay within both amounts together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpareCpu {
-    /// An offer, and the amount that all its customers share.
+    /// An offer, and the amount that all its borrowers share.
     pub offer: (FlavourId, u64),
-    /// A customer, and the amount that is left of its limit.
+    /// A borrower, and the amount that is left of its limit.
     pub customer: (Key, u64),
 }
 

@@ -41,7 +41,7 @@ pub struct Order {
     pub buyer: NodeId,
     /// The node that sells.
     pub seller: NodeId,
-    /// When the order was placed, by the consumer's clock; relays copy it.
+    /// When the order was placed, by the borrower's clock; relays copy it.
     pub placed: Time,
     /// The flavour.
     pub flavour: FlavourId,

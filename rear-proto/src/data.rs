@@ -51,7 +51,7 @@ impl Keep {
     }
 }
 
-/// How a provider treats the data of its customer.
+/// How a provider treats the data of its borrower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct DataTerms {
@@ -152,7 +152,7 @@ impl StopOrder {
 /// What a driver needs to know about a pod, besides its specification.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PodOptions {
-    /// The owner's options, with the allowance reduced to the room that the provider has for this customer.
+    /// The owner's options, with the allowance reduced to the room that the provider has for this borrower.
     pub data: DataOptions,
     /// The persistent volumes that the driver has reported before. Each must still exist if the pod mounts it. If none are known,
     /// [`DataOptions::expects_data`] applies to all volumes that the pod declares, or else to those of its images.

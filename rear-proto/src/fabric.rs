@@ -35,15 +35,15 @@ pub struct FabricRequestMessage {
 /// The requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FabricRequest {
-    /// Consumer to provider: open the peering.
+    /// Borrower to provider: open the peering.
     ResourceRequest(ResourceRequest),
-    /// Consumer to provider: run this replica. Repeating the request only changes its options.
+    /// Borrower to provider: run this replica. Repeating the request only changes its options.
     Deploy(Box<Deploy>),
-    /// Consumer to provider: stop this replica. Succeeds if there is no such replica.
+    /// Borrower to provider: stop this replica. Succeeds if there is no such replica.
     Undeploy(Undeploy),
-    /// Provider to consumer: the status of a replica.
+    /// Provider to borrower: the status of a replica.
     Status(Box<StatusUpdate>),
-    /// Consumer to provider: read lines of a replica's log.
+    /// Borrower to provider: read lines of a replica's log.
     Logs {
         /// The replica's name.
         workload: String,
@@ -54,7 +54,7 @@ pub enum FabricRequest {
     },
     /// Either party: the peering is closed.
     Close,
-    /// Provider to consumer: the provider has restarted without its peerings and workloads, and the consumer must
+    /// Provider to borrower: the provider has restarted without its peerings and workloads, and the borrower must
     /// request both again.
     Returned,
 }
@@ -63,9 +63,9 @@ pub enum FabricRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct ResourceRequest {
-    /// The consumer's id of the contract. Behind a relay, the provider has another one.
+    /// The borrower's id of the contract. Behind a relay, the provider has another one.
     pub contract: ContractId,
-    /// The consumer's cluster, if it asks the provider to use Liqo for the contract.
+    /// The borrower's cluster, if it asks the provider to use Liqo for the contract.
     pub liqo: Option<liqo::ClusterId>,
 }
 
@@ -137,7 +137,7 @@ pub enum FabricResponse {
     ResourceOffer(Box<ResourceOffer>),
     /// To `Deploy`: the provider has accepted the replica.
     Deployed(Report),
-    /// To `Deploy`: the provider lacks the component or bundle with this digest. The consumer must send it and repeat
+    /// To `Deploy`: the provider lacks the component or bundle with this digest. The borrower must send it and repeat
     /// the request.
     Missing(Digest),
     /// To `Logs`: log lines.
@@ -159,7 +159,7 @@ pub enum FabricResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct ResourceOffer {
-    /// The resources that the consumer may use.
+    /// The resources that the borrower may use.
     pub resources: Resources,
     /// The drivers that the provider has.
     pub runtimes: Vec<String>,
@@ -169,7 +169,7 @@ pub struct ResourceOffer {
     pub longest_grace: Span,
     /// The time until the provider takes its capacity back, and its reason.
     pub notice: Option<(Span, NoticeCause)>,
-    /// The answer to a consumer that has asked for Liqo.
+    /// The answer to a borrower that has asked for Liqo.
     pub liqo: Option<liqo::Answer>,
 }
 
@@ -179,7 +179,7 @@ pub struct ResourceOffer {
 pub struct Undeployed {
     /// The bytes in each volume, by its key.
     pub used: BTreeMap<String, u64>,
-    /// The end of its log, if the consumer has asked for it.
+    /// The end of its log, if the borrower has asked for it.
     pub lines: Vec<LogLine>,
 }
 

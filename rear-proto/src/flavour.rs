@@ -180,7 +180,7 @@ pub struct Service {
 pub enum Hosting {
     /// The provider.
     Provider,
-    /// The consumer.
+    /// The borrower.
     Consumer,
     /// Both.
     Shared,

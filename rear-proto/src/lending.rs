@@ -74,12 +74,12 @@ impl Closed {
         Self { cause, until }
     }
 
-    /// Tells a borrower why, and for how long, a lender lends nothing.
-    pub fn sentence(self, lender: &str, now: Time) -> String {
+    /// Tells a borrower why, and for how long, a provider lends nothing.
+    pub fn sentence(self, provider: &str, now: Time) -> String {
         let state =
             if self.cause == NoticeCause::Hours { "is outside its lending hours" } else { "has paused lending" };
         let left = self.until.map(|until| Span::secs(now.until(until).as_secs().div_ceil(60).max(1) * 60).rounded());
-        format!("{lender} {state}{}", left.map_or_else(String::new, |left| format!(" for another {left}")))
+        format!("{provider} {state}{}", left.map_or_else(String::new, |left| format!(" for another {left}")))
     }
 }
 

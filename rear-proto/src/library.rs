@@ -87,7 +87,7 @@ name!(RevisionName, "is not a valid revision name: use at most 128 letters, digi
 
 /// The registry in references to the library, such as `library.internal/heart:3`.
 pub const REGISTRY: &str = "library.internal";
-/// The word among the runtimes of offers for nodes that run images from their customers' libraries.
+/// The word among the runtimes of offers for nodes that run images from their borrowers' libraries.
 pub const IMAGES: &str = "library-images";
 /// The word for nodes whose containers can mount files from there.
 pub const FILES: &str = "library-files";
@@ -328,7 +328,7 @@ pub enum LibraryAnswer {
     Tag(String),
 }
 
-/// What a customer gives a provider for one pull from a registry.
+/// What a borrower gives a provider for one pull from a registry.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct RegistryGrant {

@@ -316,9 +316,9 @@ pub struct Statement {
     pub number: Epoch,
     /// The domain's description of itself.
     pub federator: Option<Federator>,
-    /// As a consumer: the request for access to the partner's zones.
+    /// As a borrower: the request for access to the partner's zones.
     pub registers: Option<ZoneRequestNumber>,
-    /// As a consumer: its requests for zones of the partner.
+    /// As a borrower: its requests for zones of the partner.
     pub wants: BTreeMap<ZoneId, ZoneRequestNumber>,
     /// As a provider: the number of the partner's request that it has accepted, if any.
     pub admits: Option<ZoneRequestNumber>,
@@ -332,9 +332,9 @@ pub struct Statement {
     pub shares_all: Option<Quota>,
     /// As a provider: the zones that the partner has as a member of a federation. The partner registers them by itself.
     pub federation_zones: BTreeMap<ZoneId, Origin>,
-    /// As a consumer: those of the partner's `federation_zones` that it has registered before.
+    /// As a borrower: those of the partner's `federation_zones` that it has registered before.
     pub registered_for_federations: BTreeSet<ZoneId>,
-    /// As a consumer that registers every shared zone by itself: the zones that it has registered before.
+    /// As a borrower that registers every shared zone by itself: the zones that it has registered before.
     pub follows: Option<BTreeSet<ZoneId>>,
     /// The other domains that it introduces to the partner.
     pub introductions: Introductions,

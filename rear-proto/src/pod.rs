@@ -76,7 +76,7 @@ pub struct Pod {
     /// Values with credentials for registries, in the format of Docker's `config.json`.
     #[serde(skip_serializing_if = "is_default")]
     pub pull_secrets: Vec<u32>,
-    /// Whether its customer can connect to all ports, not only to those that the workload lists.
+    /// Whether its borrower can connect to all ports, not only to those that the workload lists.
     #[serde(skip_serializing_if = "is_default")]
     pub all_ports: bool,
     /// Whether its ports are open while it is not ready, too. Readiness probes then decide only its status.
@@ -230,7 +230,7 @@ pub enum Value {
     PodName,
     /// The address of the pod.
     PodIp,
-    /// The name of the node, or of its domain if that is another one than the customer's.
+    /// The name of the node, or of its domain if that is another one than the borrower's.
     NodeName,
 }
 
@@ -265,7 +265,7 @@ pub enum VolumeSource {
         /// Its size limit in bytes.
         size: u64,
     },
-    /// The files of a revision in the customer's library, which containers can read.
+    /// The files of a revision in the borrower's library, which containers can read.
     Library {
         /// Reference of the revision.
         reference: String,

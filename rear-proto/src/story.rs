@@ -1,6 +1,6 @@
 //! The recorded steps of a story: the action, the manager, the place and the time.
 //!
-//! A manager records only its action. The consumer, which knows the story, derives the number of the step
+//! A manager records only its action. The borrower, which knows the story, derives the number of the step
 //! (`docs/reference/steps.md` has the tables).
 
 use std::fmt;
@@ -101,9 +101,9 @@ pub enum Action {
     ProviderActivated,
     /// ResourceOffer was sent.
     ResourceOfferSent,
-    /// The consumer's Virtual Fabric Manager notified REAR.
+    /// The borrower's Virtual Fabric Manager notified REAR.
     ConsumerTold,
-    /// The consumer's allocation became active.
+    /// The borrower's allocation became active.
     ConsumerActivated,
     /// The discovery, reservation and peering phases are complete.
     PhasesOver,
@@ -130,7 +130,7 @@ pub struct Step {
     pub node: StepNode,
     /// The manager.
     pub manager: StepManager,
-    /// The time: in a response, since the request arrived; at the consumer, since the intent arrived.
+    /// The time: in a response, since the request arrived; at the borrower, since the intent arrived.
     pub at: Span,
 }
 

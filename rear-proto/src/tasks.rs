@@ -1,7 +1,7 @@
-//! Tasks of jobs: the plans that a customer gives to the workers of its slots, and their reports.
+//! Tasks of jobs: the plans that a borrower gives to the workers of its slots, and their reports.
 //!
 //! A slot is a replica of a job, and runs one task after another. Its worker is the provider's program as the first process of the
-//! job's container. The customer reaches it at a port of the pod, so the provider's daemon and relays know nothing of tasks.
+//! job's container. The borrower reaches it at a port of the pod, so the provider's daemon and relays know nothing of tasks.
 //!
 //! These types travel as JSON, and readers ignore fields that they don't know.
 
@@ -28,7 +28,7 @@ pub const RETURN_ADDRESS_FILE: &str = "results/address";
 pub const INCOMPLETE_EXTENSION: &str = "part";
 /// The folder with the packed input of the job.
 pub const INPUT_FOLDER: &str = "/.tombolo/input";
-/// The variable with the key that a worker demands from its customer.
+/// The variable with the key that a worker demands from its borrower.
 pub const KEY_VARIABLE: &str = "TOMBOLO_WORKER_KEY";
 /// The variable that makes a worker leave the changes of each task to the next one.
 pub const SHARED_FOLDER_VARIABLE: &str = "TOMBOLO_SHARED_FOLDER";
@@ -77,9 +77,9 @@ pub struct Brief {
     pub time: Option<Span>,
     /// The bytes of the contract's storage.
     pub storage: u64,
-    /// The lease of the customer's contracts. A worker without tasks ends after so long without its customer.
+    /// The lease of the borrower's contracts. A worker without tasks ends after so long without its borrower.
     pub lease: Span,
-    /// Set if the worker's provider may end before the customer has all results.
+    /// Set if the worker's provider may end before the borrower has all results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub return_address: Option<ReturnAddress>,
 }
@@ -87,9 +87,9 @@ pub struct Brief {
 /// Where results belong that have outlasted their worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ReturnAddress {
-    /// The customer.
+    /// The borrower.
     pub node: NodeId,
-    /// Names the job, which only the customer and its providers can do.
+    /// Names the job, which only the borrower and its providers can do.
     pub job: Key,
 }
 
@@ -127,7 +127,7 @@ impl From<Attempt> for (u32, u32) {
 pub struct Plan {
     /// The tasks in the order of their start. The worker skips those that it has run.
     pub tasks: Vec<Attempt>,
-    /// The tasks that follow while the customer is away.
+    /// The tasks that follow while the borrower is away.
     pub share: Share,
 }
 
@@ -153,7 +153,7 @@ impl Share {
     }
 }
 
-/// The tasks that a worker has begun, until the customer has stored their results.
+/// The tasks that a worker has begun, until the borrower has stored their results.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Progress {
     /// The task that runs.

@@ -1,4 +1,4 @@
-//! Workloads, as consumers send them to a provider: the image, the resources, and the permissions.
+//! Workloads, as borrowers send them to a provider: the image, the resources, and the permissions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -56,7 +56,7 @@ pub enum Program {
         digest: Digest,
         /// Size of the component in bytes.
         size: u64,
-        /// References to files of the customer's library, by the folders at which the component finds them.
+        /// References to files of the borrower's library, by the folders at which the component finds them.
         mounts: BTreeMap<String, String>,
     },
     /// A single container, by the reference of its image.

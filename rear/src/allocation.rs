@@ -6,11 +6,11 @@
 //!     ▲                                              └──its data is left──► Kept ──its time is over──► Released
 //!     └───────────────────── a later order of the same user ─────────────────┘
 //! ```
-//! A kept allocation takes only the bytes of its data. The *owner* of data is the customer whose workloads wrote it.
+//! A kept allocation takes only the bytes of its data. The *owner* of data is the borrower whose workloads wrote it.
 //! An allocation of type Forwarding takes no capacity and has no workloads: it is freed as soon as it is closed.
 
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
-use manager_messages::{Customer, Holder, Notice, Share};
+use manager_messages::{Borrower, Holder, Notice, Share};
 use rear_proto::{Epoch, Record, data::Deletion, price::Rate};
 use serde::{Deserialize, Serialize};
 
@@ -47,8 +47,8 @@ pub struct Allocation {
     /// For a virtual node, the machine of this domain or the supernode of another domain that has the capacity. The
     /// seller may be a supernode that only relays.
     pub provider: Option<NodeId>,
-    /// Whether this is a sale that version 0.5 or earlier has stored, and whose customer hasn't been back since. The
-    /// customer can't reach this node until it has upgraded too, so no timer deletes its data, whatever the terms say.
+    /// Whether this is a sale that version 0.5 or earlier has stored, and whose borrower hasn't been back since. The
+    /// borrower can't reach this node until it has upgraded too, so no timer deletes its data, whatever the terms say.
     pub awaits_upgrade: bool,
 }
 
@@ -84,7 +84,8 @@ pub struct Custody {
     /// The name by which orders of other nodes find the data.
     pub name: Option<AllocationId>,
     /// The owner of the data, if it is known.
-    pub customer: Option<Customer>,
+    #[serde(rename = "customer")]
+    pub borrower: Option<Borrower>,
     /// The longest time for which the owner was ever told that the data would be kept.
     pub kept_for: Span,
     /// Whether the owner was told that the data becomes overdue after `kept_for`, instead of being deleted.
@@ -255,11 +256,11 @@ impl Allocation {
         matches!(self.role, Role::Local { .. })
     }
 
-    /// Returns the terms of the allocation's customer, if the customer is a partner that has ordered in a zone.
+    /// Returns the terms of the allocation's borrower, if the borrower is a partner that has ordered in a zone.
     pub const fn share(&self) -> Option<&Share> {
-        match &self.custody.customer {
-            Some(Customer::Partner(share)) => Some(share),
-            Some(Customer::Domain | Customer::Foreign) | None => None,
+        match &self.custody.borrower {
+            Some(Borrower::Partner(share)) => Some(share),
+            Some(Borrower::Domain | Borrower::Foreign) | None => None,
         }
     }
 }

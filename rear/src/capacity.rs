@@ -15,7 +15,6 @@
 mod allocations;
 mod announcing;
 mod batch_accounts;
-mod consumer;
 mod engine;
 mod granting;
 mod offers;
@@ -24,6 +23,7 @@ mod reviewing;
 mod shortfalls;
 mod spare_cpu;
 mod storage;
+mod taker;
 mod terms;
 mod usage;
 
@@ -42,7 +42,7 @@ use crate::{
 
 #[cfg(test)]
 pub(crate) use self::offers::OwnFlavour;
-pub(crate) use self::{consumer::Consumer, granting::report_step, offers::Offers, shortfalls::no_room};
+pub(crate) use self::{granting::report_step, offers::Offers, shortfalls::no_room, taker::Taker};
 pub use self::{offers::configured_offers, queue::StandbyOrder, storage::Excess};
 
 /// Own flavours and allocations.
@@ -75,7 +75,7 @@ pub struct Account {
     /// Capacity that is allocated and not freed. It only exceeds `base` by up to `for_data`, or after the operator has
     /// reduced the offer.
     pub taken: Resources,
-    /// The storage in `taken` that belongs to kept data, or to customers who have returned to their data.
+    /// The storage in `taken` that belongs to kept data, or to borrowers who have returned to their data.
     pub for_data: Quantity,
     /// Capacity that is available, including unused sales that a new order may displace.
     pub available: Resources,

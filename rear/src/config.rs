@@ -53,7 +53,7 @@ kernel::settings! {
         /// The time in which this node is off doesn't count.
         pub keep_data: Span,
         /// Percentage of an offer's storage that may be used for data that is retained after contracts end. Above this
-        /// level, the customers with the most retained data can't create new volumes.
+        /// level, the borrowers with the most retained data can't create new volumes.
         pub kept_storage: u64,
         /// Number of released allocations that `tombolo allocations` still lists.
         ///

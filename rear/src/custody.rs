@@ -15,7 +15,7 @@ mod recovery;
 use std::sync::Arc;
 
 use kernel::{AllocationId, Span, Time, planted::Bug};
-use manager_messages::{Customer, Keep, LeftData, Share, ToContract, ToVfabric, allocations::Lifetime};
+use manager_messages::{Borrower, Keep, LeftData, Share, ToContract, ToVfabric, allocations::Lifetime};
 use rear_proto::data::Deletion;
 
 use crate::{
@@ -206,7 +206,7 @@ fn clear(cx: &mut Context<'_>, capacity: &mut Capacity, id: AllocationId, keep: 
     cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: id, keep }));
 }
 
-/// Ends the contract of an idle worker, if its results then stay for the customer.
+/// Ends the contract of an idle worker, if its results then stay for the borrower.
 pub(crate) fn end_idle(cx: &mut Context<'_>, capacity: &Capacity, id: AllocationId) {
     let (kept_for, _) = terms(capacity, &id);
     if kept_for > Span::ZERO || saves_results(capacity, &id) {
@@ -219,7 +219,7 @@ fn saves_results(capacity: &Capacity, id: &AllocationId) -> bool {
     let Some(allocation) = capacity.allocation(id) else { return false };
     let offer = allocation.role.flavour().and_then(|flavour| capacity.offers().get(&flavour));
     let is_batch_job = offer.is_some_and(|offer| Lifetime::read(&offer.properties).is_some());
-    is_batch_job && matches!(allocation.custody.customer, Some(Customer::Domain))
+    is_batch_job && matches!(allocation.custody.borrower, Some(Borrower::Domain))
 }
 
 /// Does nothing in shipped builds. A full disk is no reason to delete data, and only the planted mistake does so.

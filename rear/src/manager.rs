@@ -12,7 +12,7 @@ use rear_proto::{local::Placement, message::EndReason};
 
 use crate::{
     buying::{Buyer, LocalWish, OperatorOrder, Search, is_virtual_node},
-    capacity::{Capacity, Consumer},
+    capacity::{Capacity, Taker},
     config::Config,
     custody::{self, Custodian},
     messages::{CommandResponse, Context, Effect, Input},
@@ -105,26 +105,26 @@ impl Manager {
                 is_probe,
                 workload,
                 name,
-                customer,
+                borrower,
                 domain,
                 standby,
                 holder,
                 excess,
                 trace,
             } => {
-                let consumer = Consumer::Remote {
+                let taker = Taker::Remote {
                     buyer,
                     ceiling,
                     is_probe,
                     workload,
                     name,
-                    customer: &customer,
+                    borrower: &borrower,
                     domain,
                     standby,
                     holder,
                     excess: excess.as_deref(),
                 };
-                seller.reserve(cx, capacity, allocation, flavour, partition, consumer, trace);
+                seller.reserve(cx, capacity, allocation, flavour, partition, taker, trace);
             }
             ToRear::Withdrawn { standby } => capacity.withdraw_standby(cx, standby),
             ToRear::Bind { allocation, contract } => {

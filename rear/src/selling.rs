@@ -21,13 +21,13 @@ mod gpu_faults;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{AllocationId, ContractId, FlavourId, NodeId, Resources, Ticket, planted::Bug};
-use manager_messages::{Customer, Keep, ToContract, ToVfabric};
+use manager_messages::{Borrower, Keep, ToContract, ToVfabric};
 use rear_proto::{Trace, story::Action};
 
 use self::evictions::Evictions;
 use crate::{
     allocation::{Allocation, Expiry, Role, Status},
-    capacity::{Capacity, Consumer, report_step},
+    capacity::{Capacity, Taker, report_step},
     custody::{self, Custodian},
     messages::{CommandResponse, Context, Effect},
     rating::Ratings,
@@ -66,16 +66,16 @@ impl Seller {
         allocation: AllocationId,
         flavour: FlavourId,
         partition: Resources,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
         trace: Trace,
     ) {
-        if let Consumer::Remote { customer: Customer::Partner(share), .. } = consumer {
+        if let Taker::Remote { borrower: Borrower::Partner(share), .. } = taker {
             // If this node sells through a supernode, an order may be the first that it hears of a partner's new limit.
             capacity.apply_shares(cx, std::slice::from_ref(share));
         }
 
-        let admitted = self.evictions.check(capacity, cx.now, allocation, &partition, consumer);
-        match admitted.and_then(|()| capacity.take(cx, allocation, flavour, partition, consumer, trace)) {
+        let admitted = self.evictions.check(capacity, cx.now, allocation, &partition, taker);
+        match admitted.and_then(|()| capacity.take(cx, allocation, flavour, partition, taker, trace)) {
             Ok(grant) => {
                 if !grant.repeated {
                     report_step(cx, trace, Action::ReservedAtSeller);
@@ -194,7 +194,7 @@ impl Seller {
             Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => {}
             Role::Node { .. } if matches!(allocation.status, Status::Released | Status::Kept) => {}
             Role::Node { .. } if needs_clearing && !Bug::FreeEarly.is_active() => {
-                // The data stays, whatever the reason for the end. The buyer may only be a relay, and a customer that
+                // The data stays, whatever the reason for the end. The buyer may only be a relay, and a borrower that
                 // wants its data deleted undeploys the workload through its own channel.
                 custodian.release(cx, capacity, id, Keep::All);
             }

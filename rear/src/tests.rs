@@ -26,7 +26,7 @@ use kernel::{
     AllocationId, ContractId, DomainKey, FlavourId, Key, Manager as _, NodeId, RequestId, Resources, Span, Ticket, Time,
 };
 use manager_messages::{
-    BoughtContract, Customer, OrderPlan, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric,
+    Borrower, BoughtContract, OrderPlan, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric,
 };
 use rear_proto::{
     Code, Epoch, Flavour, Mode, Refusal, Table, Trace,
@@ -216,7 +216,7 @@ pub(super) fn reserve(number: u8, part: Resources, ceiling: &str) -> Input {
         ceiling: rate(ceiling),
         trace: Trace::Served(5),
         name: allocation(number),
-        customer: Box::new(Customer::Domain),
+        borrower: Box::new(Borrower::Domain),
         domain: DomainKey([3; 32]),
         standby: None,
     })

@@ -17,7 +17,7 @@
 //! | nothing runs twice that must not | `once.rs` | on each order to a runtime |
 //! | schedules run; subscribers and partners with HTTP get all news | `recurring.rs` | each second, at the end |
 //! | each task counts once, and is stored before it is confirmed; jobs keep their limit of slots, and end | `tasks.rs` | on changes, each second |
-//! | guests get their notice and are gone at its end; a closed machine takes none | `notices.rs` | after each event of a lender, each second |
+//! | guests get their notice and are gone at its end; a closed machine takes none | `notices.rs` | after each event of a provider, each second |
 //! | just enough guests leave for a standby order, which gets their room or lapses; borrowers take turns | `standbys.rs` | the same |
 //! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
 //! | honest nodes keep no more for a misbehaving one than its allowance | `victims.rs` | each second, at the end |
@@ -113,7 +113,7 @@ pub struct Auditor {
     usage: usage::Usage,
     pool: pool::PoolChecks,
     /// The nodes that have terms for lending.
-    lenders: BTreeMap<NodeNo, (notices::Notices, standbys::Standbys)>,
+    providers: BTreeMap<NodeNo, (notices::Notices, standbys::Standbys)>,
     digests: Digests,
     next_sweep: Time,
     turns: TurnTimer,
@@ -167,7 +167,7 @@ impl Auditor {
             lines: line::Lines::default(),
             usage: usage::Usage::default(),
             pool: pool::PoolChecks::default(),
-            lenders: BTreeMap::new(),
+            providers: BTreeMap::new(),
             digests: Digests::new(scenario),
             next_sweep: Time::default(),
             turns: TurnTimer::default(),
@@ -203,7 +203,9 @@ impl Auditor {
                 self.borders.check_output(world, *node, output)?;
                 self.votes.check_output(world, *node, output)?;
                 self.tasks.check_output(world, *node, output)?;
-                self.lenders.get_mut(node).map_or(Ok(()), |(notices, _)| notices.check_output(world, *node, output))?;
+                self.providers
+                    .get_mut(node)
+                    .map_or(Ok(()), |(notices, _)| notices.check_output(world, *node, output))?;
             }
             WorldEvent::Submitted { node, intent, taken, .. } => {
                 if *taken {
@@ -218,7 +220,7 @@ impl Auditor {
                 self.model.record_start(world, *node);
                 self.digests.record_start(world, *node);
                 if let Some(managers) = world.managers(*node).filter(|_| world.has_lending_terms(*node)) {
-                    let (notices, standbys) = self.lenders.entry(*node).or_default();
+                    let (notices, standbys) = self.providers.entry(*node).or_default();
                     notices.record_start(world, *node, managers);
                     *standbys = standbys::Standbys::default();
                 }
@@ -280,7 +282,8 @@ impl Auditor {
             self.schedules.sweep(world)?;
             self.tasks.sweep(world)?;
             self.pool.sweep(world)?;
-            for (node, (notices, standbys)) in self.lenders.iter_mut().filter(|(node, _)| world.agent(**node).is_some())
+            for (node, (notices, standbys)) in
+                self.providers.iter_mut().filter(|(node, _)| world.agent(**node).is_some())
             {
                 notices.sweep(world, *node)?;
                 standbys.sweep(world, *node)?;
@@ -322,7 +325,7 @@ impl Auditor {
                 }
             }
         }
-        if let Some((notices, standbys)) = self.lenders.get_mut(&node) {
+        if let Some((notices, standbys)) = self.providers.get_mut(&node) {
             self.digests.record_capacity(world, node);
             let changes = notices.update(world, node, managers);
             notices::check_notices(world, node, managers, &changes)?;

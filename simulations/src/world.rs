@@ -11,6 +11,7 @@
 mod administrators;
 mod agents;
 mod channel;
+mod connections;
 mod control;
 mod cuts;
 mod delivery;
@@ -20,7 +21,6 @@ mod http_partners;
 mod inspect;
 mod jobs;
 mod libraries;
-mod links;
 mod loans;
 mod local_io;
 mod message;
@@ -46,9 +46,9 @@ use rear_proto::{Code, Response, membership::Role, partner::PartnerToken, signed
 use vfabric::messages::{Instance, Keep};
 
 use self::{
+    connections::Connected,
     control::TestControls,
     cuts::Cut,
-    links::Connected,
     message::{Message, Waiter},
     node::Node,
     observe::{Observer, WorldEvent},
@@ -94,7 +94,7 @@ pub struct World {
     /// Number of volumes that were created.
     volumes: u64,
     /// The names of the domains that lend their machines.
-    lenders: BTreeSet<String>,
+    providers: BTreeSet<String>,
     /// The terms on which machines are lent until their owners change them.
     lending: BTreeMap<NodeNo, rear::Lending>,
     pool: Option<Box<pools::Pool>>,
@@ -220,7 +220,7 @@ impl World {
             cuts: Vec::new(),
             last_conn: 0,
             volumes: 0,
-            lenders: scenario
+            providers: scenario
                 .all_domains()
                 .filter(|domain| scenario.domains[domain.kind].lends())
                 .map(|domain| domain.name)

@@ -11,8 +11,8 @@ pub fn has_screen() -> bool {
 }
 
 /// Opens a link, and returns whether that has worked.
-pub fn open(link: &str) -> bool {
+pub fn open(url: &str) -> bool {
     let mut command = Command::new(if cfg!(target_os = "macos") { "open" } else { "xdg-open" });
-    command.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     command.status().is_ok_and(|status| status.success())
 }

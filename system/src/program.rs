@@ -19,8 +19,8 @@ pub fn path() -> io::Result<PathBuf> {
 /// Returns the path with which this process can start a helper of its own version. Without `/proc`, an upgrade may have
 /// replaced that file.
 pub fn running() -> PathBuf {
-    let link = PathBuf::from("/proc/self/exe");
-    if link.exists() { link } else { path().unwrap_or(link) }
+    let symlink = PathBuf::from("/proc/self/exe");
+    if symlink.exists() { symlink } else { path().unwrap_or(symlink) }
 }
 
 fn installed(reported: &Path) -> io::Result<PathBuf> {

@@ -91,7 +91,7 @@ pub(crate) struct Driver {
     /// Peers that the application trusts; untrusted ones can't displace them.
     trusted: BTreeSet<NodeId>,
     /// Open connections.
-    links: BTreeMap<ConnectionId, Connection>,
+    connections: BTreeMap<ConnectionId, Connection>,
     /// Timers after which silent connections count as dead.
     silences: DelayQueue<ConnectionId>,
     listeners: Vec<ListenerId>,
@@ -251,7 +251,7 @@ impl Driver {
             dials: BTreeMap::new(),
             kept: BTreeSet::new(),
             trusted: BTreeSet::new(),
-            links: BTreeMap::new(),
+            connections: BTreeMap::new(),
             silences: DelayQueue::new(),
             listeners: Vec::new(),
             serving: JoinSet::new(),

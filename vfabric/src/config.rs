@@ -17,14 +17,14 @@ pub(crate) const SHORTEST_GUEST_GRACE: Span = Span::secs(3);
 
 kernel::settings! {
     /// Settings for the Virtual Fabric Manager, which manages virtual nodes, workloads, and the sessions between
-    /// customers and providers (peerings).
+    /// borrowers and providers (peerings).
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
         /// The kinds of workload that this node runs: "wasm" for WebAssembly components, "oci" for containers, which
         /// needs Docker or Podman. Other kinds are refused. Each offer also has its own list of runtimes.
         pub runtimes: Vec<String>,
-        /// Timeout for opening a peering, the session between a contract's customer and its provider.
+        /// Timeout for opening a peering, the session between a contract's borrower and its provider.
         ///
         /// Retrying for longer is pointless: a contract without a peering lapses after *activate within*, 10 s.
         pub open_within: Span,

@@ -11,10 +11,10 @@ pub(crate) struct Part {
 }
 
 impl Part {
-    /// The end of the log, which a provider keeps for a consumer that asks after a restart. It is more than one screen
+    /// The end of the log, which a provider keeps for a borrower that asks after a restart. It is more than one screen
     /// and enough for a stack trace, but so little that thousands of ended workloads fit in memory.
     pub(crate) const END: Self = Self { lines: 100, bytes: 16 << 10 };
-    /// All lines that the provider's runtime still has, for the consumer.
+    /// All lines that the provider's runtime still has, for the borrower.
     pub(crate) const ALL: Self = Self { lines: usize::MAX, bytes: 1 << 20 };
 
     /// Returns as many of the last `lines` as belong to this part.

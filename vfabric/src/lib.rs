@@ -1,7 +1,7 @@
 //! The Virtual Fabric Manager: peerings, virtual nodes, and the lifecycle of workloads at both ends of a contract.
 //!
-//! The *consumer* is the node that has bought a contract; the provider's code calls that node its *customer*. A
-//! *peering* is the session between the two nodes under one contract. A *replica* is a workload that the consumer wants
+//! The *borrower* is the node whose workloads run under a contract, and the *provider* is the node that runs them. A
+//! *peering* is the session between the two nodes under one contract. A *replica* is a workload that the borrower wants
 //! to run, and an *instance* is that workload on the node that runs it.
 //!
 //! # Its part in the protocol
@@ -9,16 +9,16 @@
 //! This manager takes no part in LIST_FLAVOURS (see the crate `discovery`) or RESERVE_FLAVOUR (see `contract`): its
 //! work begins when RESERVE_FLAVOUR has produced a contract. It performs the steps that follow:
 //!
-//! | step | at the consumer | at the provider |
+//! | step | at the borrower | at the provider |
 //! |---|---|---|
-//! | ResourceRequest | `peer` in `consumer/connecting.rs` | `serve_open`, `looked_up` in `provider/serve.rs` |
-//! | ResourceOffer | `opened` in `consumer/connecting.rs` | `activated`, `send_offer` in `provider/serve.rs` |
-//! | Deploy | `deploy` in `consumer/deploying.rs` | `serve_deploy` in `provider/serve.rs` |
-//! | Status | `handle_provider_status` in `consumer/deploying.rs` | `report_status` in `provider/status_reports.rs` |
-//! | Undeploy | `undeploy` in `consumer/stopping.rs` | `serve_undeploy` in `provider/serve.rs` |
+//! | ResourceRequest | `peer` in `borrower/connecting.rs` | `serve_open`, `looked_up` in `provider/serve.rs` |
+//! | ResourceOffer | `opened` in `borrower/connecting.rs` | `activated`, `send_offer` in `provider/serve.rs` |
+//! | Deploy | `deploy` in `borrower/deploying.rs` | `serve_deploy` in `provider/serve.rs` |
+//! | Status | `handle_provider_status` in `borrower/deploying.rs` | `report_status` in `provider/status_reports.rs` |
+//! | Undeploy | `undeploy` in `borrower/stopping.rs` | `serve_undeploy` in `provider/serve.rs` |
 //!
 //! ```text
-//!        consumer                                              provider
+//!        borrower                                              provider
 //!  REAR ── Peer ──► peering ── ResourceRequest ──────────────► look-up in Contract ── Peered ──► REAR
 //!  REAR ◄─ Peered ─ peering ◄── ResourceOffer ───────────── allocation ◄── Activated ─────────── REAR
 //!
@@ -37,7 +37,7 @@
 //! # Restarts
 //!
 //! After a restart, the manager tells the runtime to remove all instances, and other managers restore almost all of its
-//! state: Contract restores the contracts, REAR the peerings, and the orchestrator the replicas. A provider's consumers
+//! state: Contract restores the contracts, REAR the peerings, and the orchestrator the replicas. A provider's borrowers
 //! request their peerings and workloads again as soon as they see the node again or receive its restart notice
 //! (`provider/restart_notices.rs`). The manager's own rows keep a workload that has ended, or that may run only once,
 //! from starting again after a restart (`provider/record.rs`, `provider/ended.rs`). They also record the data that
@@ -48,12 +48,12 @@
 //! | file | contents |
 //! |---|---|
 //! | `manager.rs` | passes each input to one of the two parts |
-//! | `consumer.rs` | the part that opens peerings, and deploys and stops this node's replicas |
-//! | `provider.rs` | the part that runs workloads, for customers and for the consumer on this node |
-//! | `replicas.rs` | the consumer's replicas, to which both parts report |
+//! | `borrower.rs` | the part that opens peerings, and deploys and stops this node's replicas |
+//! | `provider.rs` | the part that runs workloads, for other nodes and for the borrower on this node |
+//! | `replicas.rs` | the borrower's replicas, to which both parts report |
 
+mod borrower;
 pub mod config;
-mod consumer;
 mod context;
 mod last_lines;
 mod manager;
@@ -66,8 +66,8 @@ mod timers;
 mod version_clock;
 mod view;
 
+pub use borrower::Borrower;
 pub use config::Config;
-pub use consumer::Consumer;
 pub use manager::Manager;
 pub use manager_messages::{Deployment, Program};
 pub use messages::{Effect, Input};

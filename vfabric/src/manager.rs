@@ -1,4 +1,4 @@
-//! The manager, which passes each input to the consumer or to the provider.
+//! The manager, which passes each input to the borrower or to the provider.
 
 use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, Rng, Ticket, Time, Timers, Wake};
 use manager_messages::{DataTerms, Keep, ToVfabric};
@@ -9,8 +9,8 @@ use rear_proto::{
 };
 
 use crate::{
+    borrower::Borrower,
     config::Config,
-    consumer::Consumer,
     context::Context,
     messages::{Effect, Input, Instance, RuntimeCommand, RuntimeEvent},
     pending_requests::{PendingRequests, Purpose, RequestResult},
@@ -30,11 +30,11 @@ pub struct Manager {
     requests: PendingRequests,
 }
 
-/// The consumer and the provider. They are grouped so that they can be borrowed while a `Context` borrows the
+/// The borrower and the provider. They are grouped so that they can be borrowed while a `Context` borrows the
 /// manager's other fields.
 #[derive(Debug)]
 struct Parts {
-    consumer: Consumer,
+    borrower: Borrower,
     provider: Provider,
 }
 
@@ -42,7 +42,7 @@ impl Manager {
     /// Makes a manager with empty state.
     pub fn new(config: Config, me: NodeId, rng: Rng) -> Self {
         Self {
-            parts: Parts { consumer: Consumer::new(config.clone()), provider: Provider::new(config, me) },
+            parts: Parts { borrower: Borrower::new(config.clone()), provider: Provider::new(config, me) },
             rng,
             versions: VersionClock::default(),
             timers: Timers::default(),
@@ -69,8 +69,8 @@ impl Manager {
         out.push(Effect::Runtime(RuntimeCommand::Sweep { keep: Vec::new() }));
     }
 
-    pub const fn consumer(&self) -> &Consumer {
-        &self.parts.consumer
+    pub const fn borrower(&self) -> &Borrower {
+        &self.parts.borrower
     }
 
     pub const fn provider(&self) -> &Provider {
@@ -79,12 +79,12 @@ impl Manager {
 
     /// Returns the peerings: first those that this node consumes, then those that it provides.
     pub fn peerings(&self) -> impl Iterator<Item = PeeringView> {
-        self.consumer().peerings().chain(self.provider().peerings())
+        self.borrower().peerings().chain(self.provider().peerings())
     }
 
     /// Returns whether one of this node's replicas is wanted in a place, or hasn't finished stopping there.
     pub fn may_run_at(&self, on: Placement, workload: &str) -> bool {
-        if self.consumer().has_replica_at(on, workload) {
+        if self.borrower().has_replica_at(on, workload) {
             return true;
         }
         let Placement::Local(allocation) = on else { return false };
@@ -108,7 +108,7 @@ impl kernel::Manager for Manager {
 
     fn clock_set(&mut self, set: &ClockCorrection, _out: &mut Vec<Effect>) {
         self.timers.rebase(set);
-        self.parts.consumer.rebase(set);
+        self.parts.borrower.rebase(set);
         self.parts.provider.rebase(set);
     }
 
@@ -126,34 +126,34 @@ impl kernel::Manager for Manager {
 
 impl Parts {
     fn handle(&mut self, cx: &mut Context<'_>, input: Input) {
-        let Self { consumer, provider } = self;
+        let Self { borrower, provider } = self;
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
             Input::Runtime(event) => self.handle_runtime_event(cx, event),
-            Input::Vacate { allocation, notice } => provider.vacate(cx, consumer.replicas(), allocation, notice),
-            Input::Logs { ticket, request, from, wait } => consumer.logs(cx, provider, ticket, request, from, wait),
-            Input::Exposed { request, port, url } => consumer.exposed(cx, request, port, url),
+            Input::Vacate { allocation, notice } => provider.vacate(cx, borrower.replicas(), allocation, notice),
+            Input::Logs { ticket, request, from, wait } => borrower.logs(cx, provider, ticket, request, from, wait),
+            Input::Exposed { request, port, url } => borrower.exposed(cx, request, port, url),
         }
     }
 
     /// Handles a message from another manager of this node.
     fn handle_message(&mut self, cx: &mut Context<'_>, message: ToVfabric) {
-        let Self { consumer, provider } = self;
+        let Self { borrower, provider } = self;
         match message {
             ToVfabric::Peer { allocation, contract, provider, trace } => {
-                consumer.peer(cx, allocation, contract, provider, trace);
+                borrower.peer(cx, allocation, contract, provider, trace);
             }
             ToVfabric::PeerAgain { allocation, contract, provider } => {
-                consumer.peer_again(cx, allocation, contract, provider);
+                borrower.peer_again(cx, allocation, contract, provider);
             }
             ToVfabric::Deploy { request, on, workload, options } => {
-                consumer.deploy(cx, provider, request, on, workload, options);
+                borrower.deploy(cx, provider, request, on, workload, options);
             }
             ToVfabric::Undeploy { request, on, workload, keep } => {
-                consumer.undeploy(cx, provider, request, on, workload, keep);
+                borrower.undeploy(cx, provider, request, on, workload, keep);
             }
-            ToVfabric::GiveUp { request, reason } => consumer.end_replica(cx, provider, request, reason),
-            ToVfabric::Expose { request, ports } => consumer.expose_again(cx, request, &ports),
+            ToVfabric::GiveUp { request, reason } => borrower.end_replica(cx, provider, request, reason),
+            ToVfabric::Expose { request, ports } => borrower.expose_again(cx, request, &ports),
 
             ToVfabric::Activated { allocation, kept_for, becomes_overdue, trace: _ } => {
                 provider.activated(cx, allocation, DataTerms { kept_for, becomes_overdue, is_there: false });
@@ -163,15 +163,15 @@ impl Parts {
             ToVfabric::Budget { allocation, budget } => provider.budget_changed(cx, allocation, budget),
             ToVfabric::Yield { allocation, on } => provider.yield_turn(cx, allocation, on),
             ToVfabric::Evicted { allocation, refusal } => {
-                provider.announce_eviction(cx, consumer.replicas(), allocation, refusal);
+                provider.announce_eviction(cx, borrower.replicas(), allocation, refusal);
             }
             ToVfabric::Barred { allocation, workloads } => provider.bar_workloads(allocation, workloads),
             ToVfabric::LookedUp { inquiry, found, trace: _ } => provider.looked_up(cx, inquiry, found),
-            ToVfabric::Restored { contract, customer } => provider.contract_restored(cx, contract, customer),
+            ToVfabric::Restored { contract, borrower } => provider.contract_restored(cx, contract, borrower),
 
             ToVfabric::Clear { allocation, keep } => self.clear(cx, allocation, keep),
             ToVfabric::Closed { contract } => {
-                consumer.forget_peering(cx, contract);
+                borrower.forget_peering(cx, contract);
                 if let Some(allocation) = provider.forget_contract(cx, contract) {
                     // Delete nothing here: REAR decides how much of the allocation's data stays in the end.
                     self.clear(cx, allocation, Keep::All);
@@ -184,7 +184,7 @@ impl Parts {
             }
             ToVfabric::Response { id, response } => self.handle_response(cx, id, response.into()),
             ToVfabric::PeerUp { node } => {
-                consumer.peer_up(cx, node);
+                borrower.peer_up(cx, node);
                 provider.peer_up(cx, node);
             }
         }
@@ -200,9 +200,9 @@ impl Parts {
         message: FabricRequestMessage,
         trace: Trace,
     ) -> Result<(), Refusal> {
-        let Self { consumer, provider } = self;
+        let Self { borrower, provider } = self;
         // Any request shows that the remote party is alive, even if the request is then refused.
-        consumer.heard(cx, contract);
+        borrower.heard(cx, contract);
 
         let FabricRequestMessage { request, version, .. } = message;
         match request {
@@ -220,14 +220,14 @@ impl Parts {
             FabricRequest::Logs { workload, from, wait } => {
                 provider.serve_logs(cx, ticket, contract, workload, from, wait)?
             }
-            FabricRequest::Status(update) => consumer.handle_provider_status(cx, ticket, contract, *update, version)?,
+            FabricRequest::Status(update) => borrower.handle_provider_status(cx, ticket, contract, *update, version)?,
             FabricRequest::Returned => {
-                consumer.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts))?;
+                borrower.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts))?;
             }
             FabricRequest::Close => {
                 // Either party may send a Close.
-                let is_consumer = consumer.handle_close(cx, contract);
-                if !is_consumer {
+                let is_borrower = borrower.handle_close(cx, contract);
+                if !is_borrower {
                     provider.serve_close(cx, contract);
                 }
                 cx.respond(ticket, FabricResponse::Done);
@@ -238,38 +238,38 @@ impl Parts {
 
     /// Handles the response of a remote party, or the lack of one. Ignores a response that nobody waits for any more.
     fn handle_response(&mut self, cx: &mut Context<'_>, id: u64, result: RequestResult) {
-        let Self { consumer, provider } = self;
+        let Self { borrower, provider } = self;
         let Some(purpose) = cx.requests.take_purpose(id) else { return };
         match purpose {
-            Purpose::Peering(contract) => consumer.handle_peering_response(cx, contract, result),
-            Purpose::Deploying(request) => consumer.handle_deploy_response(cx, request, result),
-            Purpose::SendingComponent(request) => consumer.handle_component_response(cx, request, result),
-            Purpose::Undeploying(request) => consumer.handle_undeploy_response(cx, request, &result),
-            Purpose::Logs(ticket) => consumer.handle_logs_response(cx, id, ticket, result),
-            Purpose::LastLines(request) => consumer.handle_last_lines_response(cx, request, result),
+            Purpose::Peering(contract) => borrower.handle_peering_response(cx, contract, result),
+            Purpose::Deploying(request) => borrower.handle_deploy_response(cx, request, result),
+            Purpose::SendingComponent(request) => borrower.handle_component_response(cx, request, result),
+            Purpose::Undeploying(request) => borrower.handle_undeploy_response(cx, request, &result),
+            Purpose::Logs(ticket) => borrower.handle_logs_response(cx, id, ticket, result),
+            Purpose::LastLines(request) => borrower.handle_last_lines_response(cx, request, result),
             Purpose::Push(instance) => provider.handle_status_response(cx, &instance, id, result),
             Purpose::RestartNotice(contract) => provider.restart_notices().handle_response(cx, contract, &result),
         }
     }
 
     fn handle_runtime_event(&mut self, cx: &mut Context<'_>, event: RuntimeEvent) {
-        let Self { consumer, provider } = self;
-        let replicas = consumer.replicas();
+        let Self { borrower, provider } = self;
+        let replicas = borrower.replicas();
         match event {
             RuntimeEvent::Status { instance, status } => provider.instance_status(cx, replicas, &instance, status),
             RuntimeEvent::Missing { instance, digest } => provider.instance_missing(cx, replicas, &instance, digest),
             RuntimeEvent::Gone { instance, data } => {
-                let waiting = consumer.stopping_with_name(Placement::Local(instance.allocation), &instance.workload);
-                let is_removed = provider.instance_gone(cx, consumer.replicas(), &instance, data, &waiting);
+                let waiting = borrower.stopping_with_name(Placement::Local(instance.allocation), &instance.workload);
+                let is_removed = provider.instance_gone(cx, borrower.replicas(), &instance, data, &waiting);
                 if is_removed {
-                    consumer.handle_instance_end(cx, provider, &instance);
-                    provider.continue_making_room(cx, consumer.replicas(), instance.allocation);
+                    borrower.handle_instance_end(cx, provider, &instance);
+                    provider.continue_making_room(cx, borrower.replicas(), instance.allocation);
                 }
             }
             RuntimeEvent::Held { instance } => provider.worker_held(cx, replicas, &instance),
             RuntimeEvent::LastLines { instance, lines } => {
-                for request in consumer.stopping_with_name(Placement::Local(instance.allocation), &instance.workload) {
-                    consumer.report_stopped_log(cx, request, &lines);
+                for request in borrower.stopping_with_name(Placement::Local(instance.allocation), &instance.workload) {
+                    borrower.report_stopped_log(cx, request, &lines);
                 }
                 provider.keep_stopped_log(&instance, &lines);
                 provider.keep_unread_log(&instance, lines);
@@ -289,17 +289,17 @@ impl Parts {
     }
 
     fn handle_timer(&mut self, cx: &mut Context<'_>, timer: Timer) {
-        let Self { consumer, provider } = self;
+        let Self { borrower, provider } = self;
         match timer {
-            Timer::Peering(contract) => consumer.peering_due(cx, contract),
-            Timer::Replica(request) => consumer.replica_due(cx, provider, request),
-            Timer::RetryUndeploy(request) => consumer.undeploy_due(cx, provider, request),
+            Timer::Peering(contract) => borrower.peering_due(cx, contract),
+            Timer::Replica(request) => borrower.replica_due(cx, provider, request),
+            Timer::RetryUndeploy(request) => borrower.undeploy_due(cx, provider, request),
             Timer::Logs(id) => self.handle_response(cx, id, RequestResult::NoResponse(Code::Timeout.into())),
             Timer::Push(instance) => provider.push_due(cx, &instance),
             Timer::RestartNotice(contract) => provider.restart_notices().due(cx, contract),
-            Timer::EmptyLog { inquiry, next } => provider.logs_read(cx, consumer.replicas(), inquiry, Vec::new(), next),
+            Timer::EmptyLog { inquiry, next } => provider.logs_read(cx, borrower.replicas(), inquiry, Vec::new(), next),
             Timer::Vacate(allocation) => report_vacated(cx, allocation),
-            Timer::Notice(allocation) => provider.continue_vacating(cx, consumer.replicas(), allocation),
+            Timer::Notice(allocation) => provider.continue_vacating(cx, borrower.replicas(), allocation),
             Timer::QueuedStop(instance) => provider.continue_stop(cx, &instance),
             Timer::Stuck(allocation) => provider.stuck_due(cx, allocation),
         }
@@ -307,7 +307,7 @@ impl Parts {
 
     /// Stops everything on an allocation.
     fn clear(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
-        self.consumer.leave(cx, &mut self.provider, allocation);
+        self.borrower.leave(cx, &mut self.provider, allocation);
         self.provider.stop_and_report(cx, allocation, keep);
     }
 }

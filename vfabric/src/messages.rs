@@ -90,7 +90,7 @@ pub enum Effect {
     Peered {
         allocation: AllocationId,
         contract: ContractId,
-        /// As a consumer: how the provider treats data.
+        /// As a borrower: how the provider treats data.
         data: Option<DataTerms>,
         /// The story that the peering belongs to.
         trace: Trace,
@@ -146,7 +146,7 @@ pub enum RuntimeEvent {
         /// The data that stays; `None` if there is none.
         data: Option<DataReport>,
     },
-    /// A worker that was told to start no tasks ([`RuntimeCommand::Hold`]) has no running task, and its customer has
+    /// A worker that was told to start no tasks ([`RuntimeCommand::Hold`]) has no running task, and its borrower has
     /// fetched the results or is away.
     Held { instance: Instance },
     /// The end of the log of a stopped instance; it precedes `Gone`.

@@ -25,7 +25,7 @@ pub(crate) enum Purpose {
     Deploying(RequestId),
     SendingComponent(RequestId),
     Undeploying(RequestId),
-    /// Reporting the status of an instance to its customer.
+    /// Reporting the status of an instance to its borrower.
     Push(Instance),
     RestartNotice(ContractId),
     Logs(Ticket),

@@ -1,4 +1,4 @@
-//! The part of the manager that runs workloads on this node: those of its customers, and its own.
+//! The part of the manager that runs workloads on this node: those of its borrowers, and its own.
 //!
 //! The files of this part share these terms:
 //!
@@ -13,15 +13,15 @@
 //! | file | contents |
 //! |---|---|
 //! | `allocation.rs`, `hosted_data.rs` | the state of an allocation and its workloads |
-//! | `serve.rs`, `check.rs`, `logs.rs` | the requests of customers |
-//! | `status_reports.rs`, `restart_notices.rs` | the messages to customers |
+//! | `serve.rs`, `check.rs`, `logs.rs` | the requests of borrowers |
+//! | `status_reports.rs`, `restart_notices.rs` | the messages to borrowers |
 //! | `hosting.rs`, `stop_order.rs` | starting and stopping workloads; dependencies stop last |
 //! | `vacating.rs`, `turns.rs`, `evictions.rs` | making room before a contract ends |
 //! | `data.rs`, `volume_streams.rs` | the data of running workloads; streams that copy or delete volumes |
 //! | `ended.rs`, `dormant.rs`, `record.rs` | what is stored about workloads that have ended or are stopped |
 //! | `views.rs` | the answers to queries |
 //!
-//! The status of one of this node's own workloads goes straight into the consumer's
+//! The status of one of this node's own workloads goes straight into the borrower's
 //! [`Replicas`](crate::replicas::Replicas).
 
 mod allocation;
@@ -70,7 +70,7 @@ pub struct Provider {
     hosted_allocations: BTreeMap<AllocationId, HostedAllocation>,
     /// The allocation of each contract that was looked up.
     allocations: BTreeMap<ContractId, AllocationId>,
-    /// Customers' peering requests that wait for Contract.
+    /// Borrowers' peering requests that wait for Contract.
     inquiries: BTreeMap<u64, ContractLookup>,
     /// Log requests that wait for the runtime.
     log_readers: BTreeMap<u64, Reader>,

@@ -13,9 +13,9 @@ pub(crate) enum Timer {
     Replica(RequestId),
     /// Send a replica's Undeploy again, or report the replica as unreachable.
     RetryUndeploy(RequestId),
-    /// Report a replica's status to its customer again.
+    /// Report a replica's status to its borrower again.
     Push(Instance),
-    /// Tell a customer that this node has restarted.
+    /// Tell a borrower that this node has restarted.
     RestartNotice(ContractId),
     /// Give up the log request with this number, which has had no response.
     Logs(u64),

@@ -14,7 +14,7 @@ pub struct PeeringView {
     pub allocation: AllocationId,
     /// The other party.
     pub peer: NodeId,
-    /// Whether this node is the consumer or the provider.
+    /// Whether this node is the borrower or the provider.
     pub side: Side,
     pub state: PeeringState,
 }

@@ -2,8 +2,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod any_order;
+mod borrower;
 mod common;
-mod consumer;
 mod data;
 mod ended;
 mod local;

@@ -58,7 +58,7 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
             let found = FoundContract {
                 id: contract,
                 allocation,
-                customer: PEER,
+                borrower: PEER,
                 partition: resources(2),
                 abroad: n == 1,
                 notice: None,
@@ -92,7 +92,7 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
         27 => Input::Runtime(RuntimeEvent::Gone { instance, data: None }),
         28 => Input::Runtime(RuntimeEvent::LogsRead { inquiry: id, lines: vec![line(n)], next: n + 1 }),
         29 => request_input(FabricRequest::Returned),
-        30 => Input::Manager(ToVfabric::Restored { contract, customer: PEER }),
+        30 => Input::Manager(ToVfabric::Restored { contract, borrower: PEER }),
         _ => Input::Exposed { request, port: "http".into(), url: "http://127.0.0.1:1/".into() },
     }
 }

@@ -68,7 +68,7 @@ fn left(test: &ManagerTest) -> Option<LeftData> {
     effect!(test, Effect::Rear(ToRear::Cleared { left, .. }) => *left).unwrap()
 }
 
-/// A provider that runs a customer's pod, whose image has these volumes.
+/// A provider that runs a borrower's pod, whose image has these volumes.
 fn hosting(volumes: &[&str]) -> ManagerTest {
     let mut test = ManagerTest::provider_with(with_containers());
     let deploy = test.request_input(FabricRequest::deploy(pod(None), docker(0)), None);
@@ -159,20 +159,20 @@ fn volumes_that_have_disappeared_are_still_expected() {
 }
 
 #[test]
-fn customer_learns_of_missing_volumes_although_the_status_is_the_same() {
+fn borrower_learns_of_missing_volumes_although_the_status_is_the_same() {
     let mut provider = hosting(&["a"]);
     let mut missing = report(&[], 0);
     missing.is_missing = true;
     provider.on(data(missing), &["send Status web Running"]);
     let message = effect!(provider, Effect::Send { message, .. } => (**message).clone()).unwrap();
 
-    let mut consumer = ManagerTest::consumer();
-    consumer.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
-    let report = consumer.request_input(message.request.clone(), message.version);
-    assert_eq!(consumer.effects_of(report)[..2], ["volumes Missing", "status 7 Running"]);
+    let mut borrower = ManagerTest::borrower();
+    borrower.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
+    let report = borrower.request_input(message.request.clone(), message.version);
+    assert_eq!(borrower.effects_of(report)[..2], ["volumes Missing", "status 7 Running"]);
     let FabricRequest::Status(mut outdated) = message.request else { panic!("expected a status") };
     outdated.report.data.state = Some(VolumeState::Present);
-    consumer.receives_with(FabricRequest::Status(outdated), version(0, 1), &["reply 2 done"]);
+    borrower.receives_with(FabricRequest::Status(outdated), version(0, 1), &["reply 2 done"]);
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn grace_periods_of_minutes_are_honoured_up_to_the_limit() {
 }
 
 #[test]
-fn consumer_reports_the_limit_and_waits_for_a_long_stop() {
+fn borrower_reports_the_limit_and_waits_for_a_long_stop() {
     let mut test = ManagerTest::new();
     let limit = Span::secs(120);
     let offer = FabricResponse::ResourceOffer(Box::new(ResourceOffer { longest_grace: limit, ..Default::default() }));
@@ -307,10 +307,10 @@ fn notable_use_and_warnings_reach_the_owner() {
     let message = effect!(provider, Effect::Send { message, .. } => (**message).clone()).unwrap();
     message.validate().unwrap();
 
-    let mut consumer = ManagerTest::consumer();
-    consumer.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
-    let report = consumer.request_input(message.request, message.version);
-    assert_eq!(consumer.effects_of(report)[..3], ["volumes Present", "used [1005]", "9 warnings"]);
+    let mut borrower = ManagerTest::borrower();
+    borrower.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
+    let report = borrower.request_input(message.request, message.version);
+    assert_eq!(borrower.effects_of(report)[..3], ["volumes Present", "used [1005]", "9 warnings"]);
 }
 
 #[test]
@@ -358,9 +358,9 @@ fn the_owner_learns_how_much_a_stopped_workload_has_left() {
     let mut provider = ManagerTest::provider_with(with_containers());
     provider.effects_of_request(deploy_request(pod(None)));
     provider.effects_of(status("web", Status::Running));
-    let mut consumer = ManagerTest::consumer();
-    consumer.effects_of(stop(THERE));
-    let message = effect!(consumer, Effect::Send { message, .. } => (**message).clone()).unwrap();
+    let mut borrower = ManagerTest::borrower();
+    borrower.effects_of(stop(THERE));
+    let message = effect!(borrower, Effect::Send { message, .. } => (**message).clone()).unwrap();
     let request = provider.request_input(message.request.clone(), message.version);
     provider.effects_of(request);
     provider.effects_of(measured(70));
@@ -368,7 +368,7 @@ fn the_owner_learns_how_much_a_stopped_workload_has_left() {
     let repeated = provider.request_input(message.request, message.version);
     provider.effects_of(repeated);
     assert_eq!(effect!(provider, Effect::Reply { response, .. } => (**response).clone()), Some(done.clone()));
-    consumer.responds_with("Undeploy", done.answer, done.version, &["used [70]", "undeployed 7"]);
+    borrower.responds_with("Undeploy", done.answer, done.version, &["used [70]", "undeployed 7"]);
 }
 
 #[test]
@@ -420,7 +420,7 @@ fn each_undeploy_that_wants_the_log_gets_its_end_until_the_next_start() {
         .on(gone("web"), &["reply 3 1 lines, next 5"])
         .receives(wants_log, &["reply 4 1 lines, next 5"]);
 
-    // This time, the consumer doesn't ask for the log.
+    // This time, the borrower doesn't ask for the log.
     test.effects_of_request(deploy_request(workload("web")));
     test.effects_of(status("web", Status::Running));
     test.receives(undeploy, &["stop web in 10s"]).on(lines, &[]).on(gone("web"), &["reply 6 done"]);

@@ -64,14 +64,14 @@ fn ended_job_does_not_rerun_after_provider_restart() {
         open(&mut test);
         test.receives(deploy_request(run_once_job()), &[&format!("reply {} deployed Succeeded", ticket + 1)])
             .receives(logs(0), &[&format!("reply {} 2 lines, next 2", ticket + 2)])
-            // A consumer requests the end of the log first, so that it can read the last lines alone.
+            // A borrower requests the end of the log first, so that it can read the last lines alone.
             .receives(logs(u64::MAX), &[&format!("reply {} 0 lines, next 2", ticket + 3)]);
     }
     // A client that follows the log gets its response only after its wait, or it would send requests without pause.
     let follows = FabricRequest::Logs { workload: "job".to_owned(), from: 2, wait: Span::secs(20) };
     test.receives(follows, &[]).quiet_for(Span::secs(19));
     assert_eq!(test.next_effects(), ["reply 12 0 lines, next 2"]);
-    // The customer has stopped the job, so it may run again.
+    // The borrower has stopped the job, so it may run again.
     test.receives(undeploy_request("job"), &["stop job in 10s"])
         .on(gone("job"), &["reply 13 done", "delete job"])
         .receives(deploy_request(run_once_job()), &["store job", "start job within cpu 2, memory 128Mi"]);
@@ -106,8 +106,8 @@ fn status_report(status: Status) -> FabricRequest {
     status_request("job", status)
 }
 
-/// A consumer whose job runs at a provider that has started once.
-fn consumer() -> ManagerTest {
+/// A borrower whose job runs at a provider that has started once.
+fn borrower() -> ManagerTest {
     let mut test = ManagerTest::new();
     test.effects_of(peer());
     let effects = ["did ConsumerTold in Own(1)", "peered in Own(1)"];
@@ -123,7 +123,7 @@ fn lines(count: u64, next: u64) -> FabricResponse {
 
 #[test]
 fn last_lines_are_fetched_once_and_status_is_final() {
-    let mut test = consumer();
+    let mut test = borrower();
     test.receives(
         status_report(Status::Succeeded),
         &["status 7 Succeeded", "send Logs job from its end", "reply 1 done"],
@@ -140,11 +140,11 @@ fn last_lines_are_fetched_once_and_status_is_final() {
 #[test]
 fn unavailable_last_lines_are_given_up() {
     // The provider has forgotten the lines.
-    let mut test = consumer();
+    let mut test = borrower();
     test.effects_of_request(status_report(failed("exit 1")));
     test.refuses("Logs", Code::NotFound, &["last lines 7 0"]).quiet_for(Span::secs(3600));
     // The provider has restarted, and still has the lines.
-    let mut test = consumer();
+    let mut test = borrower();
     test.effects_of_request(status_report(failed("exit 1")));
     test.refuses("Logs", Code::Closed, &[]);
     assert_eq!(test.next_effects(), ["send ResourceRequest"]);
@@ -152,7 +152,7 @@ fn unavailable_last_lines_are_given_up() {
         .responds("Logs", lines(0, 1), &["send Logs job from 0"])
         .responds("Logs", lines(1, 1), &["last lines 7 1"]);
     // The provider is gone.
-    let mut test = consumer();
+    let mut test = borrower();
     test.effects_of_request(status_report(failed("exit 1")));
     let effects = test.advance(Span::secs(60));
     assert_eq!(effects, ["send Logs job from its end", "send Logs job from its end", "last lines 7 0"]);
@@ -160,7 +160,7 @@ fn unavailable_last_lines_are_given_up() {
 
 #[test]
 fn run_once_job_is_deployed_again_after_a_restart_of_its_provider() {
-    let mut test = consumer();
+    let mut test = borrower();
     test.effects_of(Input::Manager(ToVfabric::PeerUp { node: PEER }));
     test.responds_with("ResourceRequest", offer(), version(2, 1), &["send Deploy job"]);
 }

@@ -63,7 +63,7 @@ fn task_is_interrupted_after_a_quarter_of_the_notice_and_nothing_extends_the_dea
 }
 
 #[test]
-fn idle_worker_stops_at_once_and_its_customer_gets_a_moment_to_delete_the_volume() {
+fn idle_worker_stops_at_once_and_its_borrower_gets_a_moment_to_delete_the_volume() {
     for is_online in [true, false] {
         let mut test = under_notice(worker());
         let stopped = RuntimeEvent::Gone { instance: instance("web"), data: Some(report(&["job"], 1)) };
@@ -115,14 +115,14 @@ fn slot_without_a_worker_yields_between_two_tasks() {
 }
 
 #[test]
-fn customer_learns_of_the_notice_before_the_status() {
+fn borrower_learns_of_the_notice_before_the_status() {
     let mut provider = hosting(workload("web"));
     provider.effects_of(notice(&provider));
     let Effect::Send { message, .. } = provider.effects.remove(0) else { panic!("the customer must be told first") };
-    let mut consumer = ManagerTest::consumer();
-    consumer.effects_of(deploy(THERE));
-    let input = consumer.request_input(message.request, message.version);
-    assert_eq!(consumer.effects_of(input)[..2], ["notice of 40s", "status 7 Running"]);
+    let mut borrower = ManagerTest::borrower();
+    borrower.effects_of(deploy(THERE));
+    let input = borrower.request_input(message.request, message.version);
+    assert_eq!(borrower.effects_of(input)[..2], ["notice of 40s", "status 7 Running"]);
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn preempted_job_without_data_leaves_nothing_behind() {
 }
 
 #[test]
-fn customer_hears_of_an_eviction_before_the_contract_ends() {
+fn borrower_hears_of_an_eviction_before_the_contract_ends() {
     for (restart, report) in [(Restart::Always, "Running"), (Restart::Never, "Failed: too loud")] {
         let mut test = hosting(Deployment { restart, ..workload("web") });
         let evicted = ToVfabric::Evicted { allocation: ALLOCATION, refusal: Refusal::new(Code::Evicted, "too loud") };

@@ -1,5 +1,5 @@
-//! A consumer and a provider over a connection that loses, repeats and reorders messages, with restarts of both. In
-//! the end exactly the wanted workloads run, and the consumer knows their status.
+//! A borrower and a provider over a connection that loses, repeats and reorders messages, with restarts of both. In
+//! the end exactly the wanted workloads run, and the borrower knows their status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,9 +17,9 @@ use vfabric::{
 
 use crate::common::{ALLOCATION, CONTRACT, DELETE, DIGEST, ME, PEER, THERE, signed, workload};
 
-/// The consumer's allocation of type VirtualNode.
+/// The borrower's allocation of type VirtualNode.
 const VIRTUAL: AllocationId = AllocationId([8; 16]);
-const CONSUMER: usize = 0;
+const BORROWER: usize = 0;
 const PROVIDER: usize = 1;
 const IDS: [NodeId; 2] = [ME, PEER];
 
@@ -69,7 +69,7 @@ impl World {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::from_number(seed);
         let mut node = |id| Manager::new(Config::default(), IDS[id], rng.fork());
-        let nodes = [node(CONSUMER), node(PROVIDER)];
+        let nodes = [node(BORROWER), node(PROVIDER)];
         let mut world = Self {
             rng,
             now: Time(1_000_000),
@@ -92,7 +92,7 @@ impl World {
             max_instances: 0,
             relayed: false,
         };
-        world.start_node(CONSUMER);
+        world.start_node(BORROWER);
         world.start_node(PROVIDER);
         world
     }
@@ -161,9 +161,9 @@ impl World {
                     self.schedule(2000, FutureEvent::Component { from: start, id });
                 }
                 Effect::Reply { ticket, response } => self.response(ticket, *response),
-                Effect::Contract(ToContract::LookUp { inquiry, contract, customer, trace }) => {
-                    assert_eq!((node, contract, customer), (PROVIDER, CONTRACT, ME));
-                    let found = (!self.closed).then(|| FoundContract { customer: ME, abroad: true, ..signed() });
+                Effect::Contract(ToContract::LookUp { inquiry, contract, borrower, trace }) => {
+                    assert_eq!((node, contract, borrower), (PROVIDER, CONTRACT, ME));
+                    let found = (!self.closed).then(|| FoundContract { borrower: ME, abroad: true, ..signed() });
                     self.schedule_input(node, Input::Manager(ToVfabric::LookedUp { inquiry, found, trace }));
                 }
                 Effect::Peered { allocation, trace, .. } if node == PROVIDER => {
@@ -181,7 +181,7 @@ impl World {
                 }
                 Effect::Peered { .. } => {}
                 Effect::Rear(ToRear::Unpeered { allocation, .. }) => {
-                    assert_eq!((node, allocation), (CONSUMER, VIRTUAL));
+                    assert_eq!((node, allocation), (BORROWER, VIRTUAL));
                     // REAR would end the contract; here it requests the peering again, so that the test can go on.
                     self.schedule_input(node, peer());
                 }
@@ -304,7 +304,7 @@ impl World {
                 self.cached = true;
                 let response = FabricResponseMessage { answer: FabricResponse::Done, steps: Vec::new(), version: None };
                 let input = Input::Manager(ToVfabric::Response { id, response: Ok(response) });
-                self.schedule(50, FutureEvent::Input(CONSUMER, from, Box::new(input)));
+                self.schedule(50, FutureEvent::Input(BORROWER, from, Box::new(input)));
             }
             FutureEvent::Restart(node) => self.restart(node),
         }
@@ -313,15 +313,15 @@ impl World {
     /// Restarts a node. The components that store its state then send it again.
     fn restart(&mut self, node: usize) {
         self.start_node(node);
-        if node == CONSUMER {
+        if node == BORROWER {
             self.exposed.clear();
-            self.schedule_input(CONSUMER, peer());
+            self.schedule_input(BORROWER, peer());
             for (request, name) in self.deployed.clone() {
-                self.schedule_input(CONSUMER, deploy(request, &name));
+                self.schedule_input(BORROWER, deploy(request, &name));
             }
             for (request, workload) in self.undeploying.clone() {
                 self.schedule_input(
-                    CONSUMER,
+                    BORROWER,
                     Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload, keep: DELETE }),
                 );
             }
@@ -329,7 +329,7 @@ impl World {
         if self.relayed {
             return;
         }
-        for node in [CONSUMER, PROVIDER] {
+        for node in [BORROWER, PROVIDER] {
             let start = self.starts[node];
             let up = Input::Manager(ToVfabric::PeerUp { node: IDS[1 - node] });
             self.schedule(3000, FutureEvent::Input(node, start, Box::new(up)));
@@ -364,13 +364,13 @@ impl World {
 
     fn deploy_replica(&mut self, request: RequestId, name: &str) {
         self.deployed.insert(request, name.to_owned());
-        self.input(CONSUMER, deploy(request, name));
+        self.input(BORROWER, deploy(request, name));
     }
 
     fn undeploy_replica(&mut self, request: RequestId) {
         let workload = self.deployed.remove(&request).unwrap();
         self.undeploying.insert(request, workload.clone());
-        self.input(CONSUMER, Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload, keep: DELETE }));
+        self.input(BORROWER, Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload, keep: DELETE }));
     }
 
     fn names(&self) -> Vec<&str> {
@@ -397,7 +397,7 @@ fn run_with_faults(seed: u64, restarts: bool, relayed: bool) {
     let mut world = World::new(seed);
     world.relayed = relayed;
     let [web, api, job] = [RequestId(1), RequestId(2), RequestId(3)];
-    world.input(CONSUMER, peer());
+    world.input(BORROWER, peer());
     world.deploy_replica(web, "web");
     world.deploy_replica(api, "api");
     for _ in 0..6 {
@@ -426,12 +426,12 @@ fn run_with_faults(seed: u64, restarts: bool, relayed: bool) {
         assert_eq!(world.statuses.get(&request), Some(&Status::Running), "seed {seed}: {request:?}");
         assert!(world.exposed.contains(&request), "seed {seed}: the ports of {request:?} must be reachable");
     }
-    let [consumer, provider] = [CONSUMER, PROVIDER].map(|node| world.nodes[node].peerings().next().unwrap());
-    assert_eq!((consumer.state, provider.state), (PeeringState::Open, PeeringState::Open), "seed {seed}");
+    let [borrower, provider] = [BORROWER, PROVIDER].map(|node| world.nodes[node].peerings().next().unwrap());
+    assert_eq!((borrower.state, provider.state), (PeeringState::Open, PeeringState::Open), "seed {seed}");
     assert!(world.max_instances <= 2, "seed {seed}: the partition has capacity for two workloads");
 
     world.closed = true;
-    for node in [CONSUMER, PROVIDER] {
+    for node in [BORROWER, PROVIDER] {
         world.input(node, Input::Manager(ToVfabric::Closed { contract: CONTRACT }));
     }
     world.run(Span::secs(60));
@@ -470,7 +470,7 @@ fn right_workloads_run_after_restarts_behind_relay() {
 fn run_is_determined_by_seed() {
     let statuses = |seed| {
         let mut world = World::new(seed);
-        world.input(CONSUMER, peer());
+        world.input(BORROWER, peer());
         world.deploy_replica(RequestId(1), "web");
         world.run(Span::secs(60));
         (world.event_count, world.statuses, world.instances)

@@ -30,7 +30,7 @@ fn activated() -> Input {
 
 #[test]
 fn a_stranger_without_a_contract_is_refused() {
-    for found in [None, Some(FoundContract { customer: NodeId([9; 32]), ..signed() })] {
+    for found in [None, Some(FoundContract { borrower: NodeId([9; 32]), ..signed() })] {
         let mut test = ManagerTest::new();
         test.receives(peering_request(), &["look up in Served(1)"]);
         let looked_up = test.looked_up(found);
@@ -137,7 +137,7 @@ fn lost_status_report_is_retried() {
         match n % 4 {
             0 => drop(test.on(refused(Code::Unavailable), &[])),
             1 => drop(test.refuses("Status", Code::Overloaded, &[])),
-            // The refusal comes from a relay on the way, and not from the customer.
+            // The refusal comes from a relay on the way, and not from the borrower.
             2 => drop(test.on(refused(Code::Closed), &[])),
             // The manager gets no result at all.
             _ => {}
@@ -197,7 +197,7 @@ fn offer_contains_number_of_starts() {
 }
 
 #[test]
-fn status_reports_stop_when_customer_forgot_replica() {
+fn status_reports_stop_when_borrower_forgot_replica() {
     for code in [Code::NotFound, Code::Closed] {
         let mut test = ManagerTest::hosting();
         test.effects_of(status("web", failed("a trap")));
@@ -518,12 +518,12 @@ fn log_followers_are_limited() {
 }
 
 #[test]
-fn a_customer_that_closes_the_peering_has_its_workloads_stopped() {
+fn a_borrower_that_closes_the_peering_has_its_workloads_stopped() {
     ManagerTest::hosting().receives(FabricRequest::Close, &["stop web in 10s", "reply 3 done"]).on(gone("web"), &[]);
 }
 
 #[test]
-fn status_from_customer_is_refused() {
+fn status_from_borrower_is_refused() {
     let report = status_request("web", Status::Running);
     ManagerTest::hosting()
         .receives(report, &[&format!("reply 3 Closed: contract {CONTRACT} is not active on this node")]);

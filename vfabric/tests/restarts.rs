@@ -1,4 +1,4 @@
-//! Restarts of a provider: the consumer notices them by its regular checks, or by the provider's notice.
+//! Restarts of a provider: the borrower notices them by its regular checks, or by the provider's notice.
 
 use kernel::Span;
 use manager_messages::ToVfabric;
@@ -11,9 +11,9 @@ use vfabric::{Config, Input, PeeringState};
 
 use crate::common::*;
 
-// -- at the consumer ------------------------------------------------------------------------------------
+// -- at the borrower ------------------------------------------------------------------------------------
 
-/// A consumer with a running replica that checks its peering at intervals; the provider has started once.
+/// A borrower with a running replica that checks its peering at intervals; the provider has started once.
 fn checking() -> ManagerTest {
     checking_with(Config { lease: Span::secs(86_400), ..Config::default() })
 }
@@ -163,7 +163,7 @@ fn restart_notices_do_not_extend_opening_time() {
 // -- at the provider ------------------------------------------------------------------------------------
 
 fn restored() -> Input {
-    Input::Manager(ToVfabric::Restored { contract: CONTRACT, customer: PEER })
+    Input::Manager(ToVfabric::Restored { contract: CONTRACT, borrower: PEER })
 }
 
 #[test]

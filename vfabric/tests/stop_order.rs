@@ -165,8 +165,8 @@ fn missed_deadline_gives_each_guest_its_time_once() {
 }
 
 #[test]
-fn consumer_restarts_a_dependent_around_the_stop_of_its_dependency() {
-    let mut test = ManagerTest::consumer();
+fn borrower_restarts_a_dependent_around_the_stop_of_its_dependency() {
+    let mut test = ManagerTest::borrower();
     test.effects_of(deploy(0, THERE));
     test.effects_of(deploy(2, THERE));
     assert!(test.on(undeploy(2), &[]).effects_of(undeploy(0))[0].starts_with("send Undeploy web"));

@@ -31,7 +31,7 @@ const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Longest name of an intent.
 const MAX_NAME: usize = 63;
 /// The most variables with Services in a container: they count towards the size of the pod.
-const MAX_LINKS: usize = 256;
+const MAX_SERVICE_LINKS: usize = 256;
 
 /// The variables through which programs find the API server.
 const API_SERVER: [(&str, &str); 2] =
@@ -62,7 +62,7 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
                 .items
         }
     };
-    let mut variables = links(&services);
+    let mut variables = service_links(&services);
     variables.extend(API_SERVER.map(|(name, value)| (name.to_owned(), value.to_owned())));
     if !(maps.is_empty() && secrets.is_empty()) {
         take_role(context, &namespace).await.map_err(|error| format!("cannot read ConfigMaps and Secrets: {error}"))?;
@@ -135,7 +135,7 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
 
 /// Returns the variables through which programs find the Services of their namespace, as kubelets set them. Their values are names:
 /// the addresses are only valid in the cluster. The Service `kubernetes` has [`API_SERVER`].
-fn links(services: &[Service]) -> Vec<(String, String)> {
+fn service_links(services: &[Service]) -> Vec<(String, String)> {
     let mut variables = Vec::new();
     for service in services.iter().filter(|service| !is_headless(service)) {
         let name = service.name_any();
@@ -155,7 +155,7 @@ fn links(services: &[Service]) -> Vec<(String, String)> {
             variables.extend(named.map(|name| (format!("{prefix}_PORT_{}", variable(name)), port.port.to_string())));
         }
     }
-    if variables.len() > MAX_LINKS { Vec::new() } else { variables }
+    if variables.len() > MAX_SERVICE_LINKS { Vec::new() } else { variables }
 }
 
 /// Gives this program the right to read ConfigMaps and Secrets in a namespace.

@@ -91,7 +91,7 @@ impl Tables for OtherManagers<'_> {
     }
 
     fn networks_of(&self, replica: &Replica) -> Vec<String> {
-        if let Some(request) = self.vfabric.consumer().request_at(replica.on, &replica.workload)
+        if let Some(request) = self.vfabric.borrower().request_at(replica.on, &replica.workload)
             && let Some(services) = self.orchestrator.services(request)
         {
             services.networks

@@ -68,7 +68,7 @@ impl Buyer {
             was_active: false,
             end: None,
             abroad: endorser != me.domain,
-            link: None,
+            pairing: None,
         };
         match ContractEntry::new(record) {
             Some(entry) => Ok(entry),
@@ -138,7 +138,7 @@ impl Buyer {
             purchased: None,
             end: None,
             abroad: false,
-            link: None,
+            pairing: None,
         };
         Ok(Some(VerifiedHold { record, reserved, since }))
     }

@@ -164,7 +164,7 @@ impl ContractEntry {
     pub(crate) fn allocation(&self, names: &DataNames) -> AllocationId {
         match self.record.side {
             Side::Consumer => virtual_node(&self.name()),
-            Side::Provider if self.record.link.is_some() => forwarding(&self.name()),
+            Side::Provider if self.record.pairing.is_some() => forwarding(&self.name()),
             Side::Provider => names.allocation(&self.order, self.away),
         }
     }
@@ -203,7 +203,7 @@ impl ContractEntry {
         FoundContract {
             id: self.id,
             allocation: self.allocation(names),
-            customer: self.order.buyer,
+            borrower: self.order.buyer,
             partition: self.order.partition,
             abroad: self.record.abroad,
             notice: self.notice(),

@@ -69,7 +69,7 @@ impl Contracts {
         if entry.record.side == Side::Provider {
             return Err(Refusal::new(Code::Unavailable, format!("only the borrower can renew contract {id}")));
         }
-        if entry.record.link.is_some() {
+        if entry.record.pairing.is_some() {
             let text = format!(
                 "contract {id} was bought for resale, and is renewed only when the borrower \
                  renews the resold contract"

@@ -38,7 +38,7 @@ impl Manager {
     /// At a relay: ends the contract that is joined with `id`, which has just ended for `reason`.
     fn close_joined(&mut self, cx: &mut Context<'_>, id: ContractId, reason: EndReason) {
         let Some(entry) = self.contracts.get(&id) else { return };
-        let Some(link) = entry.record.link else { return };
+        let Some(pairing) = entry.record.pairing else { return };
         let side = entry.record.side;
         if side != Side::Consumer && Bug::KeepBack.is_active() {
             return;
@@ -46,7 +46,7 @@ impl Manager {
 
         let end = Notify::Yes.end(forwarded_reason(reason, side), cx.now);
         // This contract doesn't end `by_itself`, so its other party isn't rated as failed.
-        self.close_one(cx, link.other, end, false);
+        self.close_one(cx, pairing.other, end, false);
     }
 
     /// Ends one contract, but not the contract that is joined with it.
@@ -57,7 +57,7 @@ impl Manager {
         let Some(entry) = self.contracts.live(&id) else { return };
         let name = entry.name();
         let peer = entry.record.peer.clone();
-        let ContractRecord { side, link, .. } = entry.record;
+        let ContractRecord { side, pairing, .. } = entry.record;
         let release_until = entry.release_until();
         // Read this before the contract ends: `last_seen` is computed from the lease's timer, which is then cancelled.
         let lease_end = self.contracts.last_seen(&self.me, &self.agenda, &id) + self.me.config.lease;
@@ -72,7 +72,7 @@ impl Manager {
             Side::Provider => self.seller.return_capacity(cx, &self.me, &mut self.agenda, name, end.reason),
             Side::Consumer => {
                 self.buyer.forget(cx.now, &self.me, &mut self.agenda, name.key, end.reason);
-                if link.is_some() {
+                if pairing.is_some() {
                     self.renewals.fail(cx, &id, order_closed(&name, end.reason));
                 } else if !end.awaited {
                     // If REAR awaits the seller's response, `finish_release` reports the end instead.

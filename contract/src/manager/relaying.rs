@@ -166,8 +166,8 @@ impl Manager {
     fn back_contract(&self, allocation: &AllocationId) -> Option<(OrderName, &ContractEntry)> {
         let name = self.seller.sales().of_allocation(allocation)?;
         let Phase::Live(front) = self.seller.sales().get(&name)?.phase else { return None };
-        let link = self.contracts.live(&front)?.record.link?;
-        let back = self.contracts.live(&link.other)?;
+        let pairing = self.contracts.live(&front)?.record.pairing?;
+        let back = self.contracts.live(&pairing.other)?;
         Some((name, back))
     }
 

@@ -116,7 +116,7 @@ impl Manager {
         for name in names {
             self.restore_hold(cx, name);
         }
-        self.restore_links(cx);
+        self.restore_pairings(cx);
 
         // End everything that expired while the node was down.
         self.wake(now, cx.out);
@@ -153,14 +153,14 @@ impl Manager {
         let term_end = entry.ends();
         let router = entry.deploy_router(Trace::None);
         let bought = entry.bought(self.me.domain);
-        let is_relayed = entry.record.link.is_some();
+        let is_relayed = entry.record.pairing.is_some();
 
         // `start` counts the time limits from the contract's beginning, so replace two of them with the fresh lease.
         self.contracts.start(now, &self.me, &mut self.agenda, entry);
         self.agenda.expiries.set(Expiry::Lease(id), lease_end);
         self.agenda.expiries.set(Expiry::Activation(id), activate_by);
 
-        // A relay's contract needs the contract that is joined with it, so `restore_links` does the rest.
+        // A relay's contract needs the contract that is joined with it, so `restore_pairings` does the rest.
         if is_relayed {
             return;
         }
@@ -173,7 +173,7 @@ impl Manager {
         match side {
             Side::Provider => {
                 cx.emit(Effect::Rear(ToRear::Bind { allocation, contract: id }));
-                cx.emit(Effect::Vfabric(ToVfabric::Restored { contract: id, customer: name.buyer }));
+                cx.emit(Effect::Vfabric(ToVfabric::Restored { contract: id, borrower: name.buyer }));
             }
             Side::Consumer => cx.emit(Effect::Rear(ToRear::Restored { key: name.key, contract: bought })),
         }
@@ -188,11 +188,11 @@ impl Manager {
 
         // If this is a relay's back contract, the front sale still waits for the next hop's response.
         if entry.record.side == Side::Consumer
-            && let Some(link) = entry.record.link
-            && let Some(front) = self.contracts.get(&link.other)
+            && let Some(pairing) = entry.record.pairing
+            && let Some(front) = self.contracts.get(&pairing.other)
         {
             // The sale has ended, so it counts as having no allocation at REAR (`at_rear`).
-            let back = BackOrder::restored(name.key, &link, false);
+            let back = BackOrder::restored(name.key, &pairing, false);
             self.seller.restore_ending(cx.now, &self.me, &mut self.agenda, front.name(), back);
         }
 
@@ -213,10 +213,10 @@ impl Manager {
         {
             // If this is a relay's back hold, the front sale still waits for the next hop's response.
             if hold.side == Side::Consumer
-                && let Some(link) = hold.link
+                && let Some(pairing) = hold.pairing
             {
-                let back = BackOrder::restored(name.key, &link, false);
-                self.seller.restore_ending(cx.now, &self.me, &mut self.agenda, link.other, back);
+                let back = BackOrder::restored(name.key, &pairing, false);
+                self.seller.restore_ending(cx.now, &self.me, &mut self.agenda, pairing.other, back);
             }
             self.start_release(cx, name, peer, end, ReleaseSubject::Hold);
             return;
@@ -242,9 +242,9 @@ impl Manager {
 
     /// At a relay: joins the front and back contracts again, and ends each contract or hold that has lost its other
     /// half. All contracts and holds must have been restored first.
-    fn restore_links(&mut self, cx: &mut Context<'_>) {
-        let linked = self.contracts.iter().filter(|entry| entry.is_live() && entry.record.link.is_some());
-        let ids: Vec<ContractId> = linked.map(|entry| entry.id).collect();
+    fn restore_pairings(&mut self, cx: &mut Context<'_>) {
+        let paired = self.contracts.iter().filter(|entry| entry.is_live() && entry.record.pairing.is_some());
+        let ids: Vec<ContractId> = paired.map(|entry| entry.id).collect();
         for id in ids {
             self.rejoin_contract(cx, id);
         }
@@ -260,8 +260,8 @@ impl Manager {
 
     fn rejoin_contract(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let Some(entry) = self.contracts.live(&id) else { return };
-        let Some(link) = entry.record.link else { return };
-        let Some(other) = self.contracts.live(&link.other) else {
+        let Some(pairing) = entry.record.pairing else { return };
+        let Some(other) = self.contracts.live(&pairing.other) else {
             self.close_contract(cx, id, EndReason::Lost, Notify::Yes);
             return;
         };

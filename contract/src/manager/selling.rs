@@ -156,7 +156,7 @@ impl Manager {
         self.seller.count_renewal(cx.now, &self.me, &incoming)?;
 
         // A relay may only promise more time once the next hop has promised it.
-        if entry.record.link.is_some() {
+        if entry.record.pairing.is_some() {
             self.renewals.forward(cx, &self.me, &mut self.agenda, &self.contracts, incoming, renew)?;
             return Ok(None);
         }
@@ -168,9 +168,9 @@ impl Manager {
         Ok(Some(Response::Renewed(signed)))
     }
 
-    /// Looks up a contract that this node sold to a customer, for Virtual Fabric.
-    pub(super) fn look_up(&self, cx: &mut Context<'_>, inquiry: u64, id: ContractId, customer: &NodeId, trace: Trace) {
-        let found = self.contracts.sold_to(customer, &id).map(|entry| entry.sold(self.seller.data_names()));
+    /// Looks up a contract that this node sold to a borrower, for Virtual Fabric.
+    pub(super) fn look_up(&self, cx: &mut Context<'_>, inquiry: u64, id: ContractId, borrower: &NodeId, trace: Trace) {
+        let found = self.contracts.sold_to(borrower, &id).map(|entry| entry.sold(self.seller.data_names()));
         if found.is_some() {
             cx.emit(Effect::StepDone(trace, Action::ContractFound));
         }

@@ -33,7 +33,7 @@ impl Manager {
 
         let first_activation = entry.activate();
         let name = entry.name();
-        let link = entry.record.link;
+        let pairing = entry.record.pairing;
         let side = entry.record.side;
         if let Some(row) = first_activation {
             cx.emit(Effect::Keep(row));
@@ -45,11 +45,11 @@ impl Manager {
         self.contracts.plan_renewal(cx.now, &self.me, &mut self.agenda, id);
         cx.emit(Effect::Changed { contract: id });
 
-        if let Some(link) = link {
+        if let Some(pairing) = pairing {
             if side == Side::Provider {
                 cx.emit(Effect::Rear(ToRear::Forwarding { allocation: forwarding(&name) }));
             }
-            self.activated(cx, link.other);
+            self.activated(cx, pairing.other);
         }
     }
 

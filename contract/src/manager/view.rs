@@ -66,7 +66,7 @@ impl Manager {
 
     /// Returns an id for the node that uses a sold contract, even through relays. The id stays the same for that node's
     /// later contracts. `None` if the buyer is a relay that hasn't identified the node.
-    pub fn end_customer(&self, contract: &ContractId) -> Option<Key> {
+    pub fn end_borrower(&self, contract: &ContractId) -> Option<Key> {
         let order = &self.contracts.get(contract)?.order;
         let node = match order.options.holder {
             Some(holder) => holder.node.0,
@@ -94,7 +94,7 @@ impl Manager {
 
     /// At a relay: returns the contract that is joined with this one.
     pub fn joined_with(&self, contract: &ContractId) -> Option<ContractId> {
-        Some(self.contracts.get(contract)?.record.link?.other)
+        Some(self.contracts.get(contract)?.record.pairing?.other)
     }
 
     /// Returns the name by which later orders find the data of a sold contract.

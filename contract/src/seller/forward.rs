@@ -22,7 +22,7 @@ use crate::{
 impl Seller {
     /// Prepares the back order for the front order `name`.
     ///
-    /// Returns the order for this node's buyer to place, and the link to pass to [`Self::note_forwarded`] afterwards.
+    /// Returns the order for this node's buyer to place, and the pairing to pass to [`Self::note_forwarded`] afterwards.
     pub(crate) fn back_order(
         &self,
         now: Time,

@@ -49,7 +49,7 @@ impl Seller {
         Ok((draft.ok_or(Code::NotFound)?, relay))
     }
 
-    /// Signs the front contract after the next hop's contract `back` was verified, and links the two contracts.
+    /// Signs the front contract after the next hop's contract `back` was verified, and pairs the two contracts.
     ///
     /// # Errors
     /// When the next hop's contract can't back a promise; the caller must then release it.
@@ -107,9 +107,9 @@ impl Seller {
         };
 
         let mut record = ContractRecord::sold(Signed::new(contract, &me.signer), name.buyer, now, abroad);
-        record.link = Some(relay.link(back.id));
+        record.pairing = Some(relay.pairing(back.id));
         let front = ContractEntry::new(record).ok_or(Code::Malformed)?;
-        back.record.link = Some(relay.link(front.id));
+        back.record.pairing = Some(relay.pairing(front.id));
         self.note_unused(cx, agenda, name, order.flavour, firm_for.map(|firm| now + firm));
         Ok(front)
     }
@@ -191,7 +191,7 @@ impl Seller {
             notice: back_hold.notice,
         };
 
-        back.record.link = Some(relay.link(name));
+        back.record.pairing = Some(relay.pairing(name));
         self.report_forwarding(cx, &name, back_order);
         // Take the waiting callers out of the sale first, because `sign_hold` discards the previous phase.
         let previous_phase = self.sales.advance(&name, Phase::Held);

@@ -1,7 +1,7 @@
 //! Passes an admitted order to Discovery and REAR, and refuses the order if either of them does.
 
 use kernel::{AllocationId, DomainKey, FlavourId, Key, Resources, Span};
-use manager_messages::{Customer, Share, ToDiscovery, ToFederation, ToRear};
+use manager_messages::{Borrower, Share, ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Code, Mode, Order, Refusal, Response, local::Caller, membership::Role, message::Reserve, story::Action,
 };
@@ -119,10 +119,10 @@ impl Seller {
         let label = share.as_ref().map(|share| share.partner).zip(label);
         let allocation = self.choose_allocation(me, name, order, label, inherits);
 
-        let customer = Box::new(match share {
-            Some(share) => Customer::Partner(share),
-            None if pending.abroad => Customer::Foreign,
-            None => Customer::Domain,
+        let borrower = Box::new(match share {
+            Some(share) => Borrower::Partner(share),
+            None if pending.abroad => Borrower::Foreign,
+            None => Borrower::Domain,
         });
         let domain = match pending.endorsement.domain() {
             Some(domain) if pending.abroad => domain,
@@ -143,7 +143,7 @@ impl Seller {
             is_probe,
             workload: order.options.workload,
             name: data_name(order),
-            customer,
+            borrower,
             domain,
             standby,
             holder: pending.holder(me),

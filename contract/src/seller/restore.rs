@@ -36,10 +36,10 @@ impl Seller {
         entry: &ContractEntry,
     ) {
         let Some(contract) = entry.record.contract.claimed() else { return };
-        let relay = if let Some(link) = entry.record.link
-            && let Some(back) = contracts.get(&link.other)
+        let relay = if let Some(pairing) = entry.record.pairing
+            && let Some(back) = contracts.get(&pairing.other)
         {
-            Some(BackOrder::restored(back.order.key, &link, true))
+            Some(BackOrder::restored(back.order.key, &pairing, true))
         } else {
             None
         };
@@ -68,7 +68,7 @@ impl Seller {
         let Some(reserved) = hold.reserved.claimed() else { return };
         let Some(order) = reserved.order.claimed() else { return };
         // While a relayed hold is open, REAR has an allocation for it (`at_rear`).
-        let relay = hold.link.map(|link| BackOrder::restored(link.other.key, &link, true));
+        let relay = hold.pairing.map(|pairing| BackOrder::restored(pairing.other.key, &pairing, true));
         let allocation =
             if relay.is_some() { forwarding(&name) } else { self.data_names.allocation(order, reserved.away()) };
         let is_for_others = !order.options.is_for_itself;

@@ -242,7 +242,7 @@ impl Sales {
         self.pending.insert(name);
     }
 
-    /// Links a sale to this node's own order that backs it, and gives it an allocation of type Forwarding.
+    /// Pairs a sale with this node's own order that backs it, and gives it an allocation of type Forwarding.
     pub(super) fn set_back_order(&mut self, name: &OrderName, relay: BackOrder, allocation: AllocationId) {
         let Some(sale) = self.by_name.get_mut(name) else { return };
         self.by_allocation.remove(&sale.allocation);

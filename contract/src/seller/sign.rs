@@ -113,7 +113,7 @@ impl Seller {
             purchased: None,
             end: None,
             abroad: draft.abroad,
-            link: relay.map(|relay| relay.link(me.order(relay.back))),
+            pairing: relay.map(|relay| relay.pairing(me.order(relay.back))),
         };
         let answer = Response::Reserved(hold.reserved.clone());
         holds.add(cx, agenda, name, hold);

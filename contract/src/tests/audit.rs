@@ -28,8 +28,8 @@ fn ledgers() -> (Vec<Row>, Vec<Row>) {
         world.input(C, crate::Input::RenewByHand { ticket: kernel::Ticket(ticket), contract });
         world.deliver_all();
     }
-    let Ok([consumer, provider]) = <[Node; 2]>::try_from(world.nodes) else { panic!("two nodes") };
-    (consumer.ledger, provider.ledger)
+    let Ok([borrower, provider]) = <[Node; 2]>::try_from(world.nodes) else { panic!("two nodes") };
+    (borrower.ledger, provider.ledger)
 }
 
 fn kinds(problems: &[Problem]) -> Vec<ProblemKind> {
@@ -61,27 +61,27 @@ fn change_renewals(rows: &[Row], change: impl Fn(&mut Row, Renewal)) -> Vec<Row>
 
 #[test]
 fn matching_ledgers_have_no_problems() {
-    let (consumer, provider) = ledgers();
-    for rows in [&consumer, &provider] {
+    let (borrower, provider) = ledgers();
+    for rows in [&borrower, &provider] {
         let audit = verify(rows, Some(&domain_key()));
         assert_eq!(audit.problems, []);
         assert_eq!((audit.contracts, audit.renewals), (2, 2));
     }
-    assert_eq!(contradictions(&consumer, &provider), []);
-    assert_eq!(contradictions(&provider, &consumer), []);
+    assert_eq!(contradictions(&borrower, &provider), []);
+    assert_eq!(contradictions(&provider, &borrower), []);
 }
 
 #[test]
 fn empty_ledger_contradicts_only_its_owners_partners() {
-    let (consumer, provider) = ledgers();
+    let (borrower, provider) = ledgers();
     let missing = ProblemKind::Missing;
     let empty = &[];
     // The other party's ledger is empty: live contracts and bought ones are missing there.
     assert_eq!(kinds(&contradictions_of(None, &provider, Some(id(C)), empty)), [missing]);
-    assert_eq!(kinds(&contradictions_of(None, &consumer, Some(id(P)), empty)), [missing, missing]);
-    assert_eq!(kinds(&contradictions_of(Some(id(P)), empty, None, &consumer)), [missing, missing]);
+    assert_eq!(kinds(&contradictions_of(None, &borrower, Some(id(P)), empty)), [missing, missing]);
+    assert_eq!(kinds(&contradictions_of(Some(id(P)), empty, None, &borrower)), [missing, missing]);
     // An empty ledger of another or an unknown node says nothing about these contracts.
-    for (rows, own) in [(&provider, P), (&consumer, C)] {
+    for (rows, own) in [(&provider, P), (&borrower, C)] {
         assert_eq!(contradictions_of(Some(id(own)), rows, Some(id(7)), empty), []);
         assert_eq!(contradictions_of(Some(id(7)), empty, Some(id(own)), rows), []);
         assert_eq!((contradictions(rows, empty), contradictions(empty, rows)), (vec![], vec![]));
@@ -112,11 +112,11 @@ fn invalid_contract_is_reported() {
 
 #[test]
 fn two_contracts_over_one_order_are_reported() {
-    let (consumer, provider) = ledgers();
+    let (borrower, provider) = ledgers();
     let second = forged(&provider, 2, |contract| contract.tunnel_key = [9; 32]);
     let both: Vec<Row> = provider.iter().chain(&second).cloned().collect();
     assert_eq!(kinds(&verify(&both, None).problems), [ProblemKind::TwoContracts]);
-    let found = contradictions(&consumer, &second);
+    let found = contradictions(&borrower, &second);
     assert!(kinds(&found).contains(&ProblemKind::TwoContracts), "{found:?}");
     assert!(found[0].text.contains("in the other"), "{}", found[0]);
 }
@@ -135,7 +135,7 @@ fn invalid_hold_is_reported() {
 
 #[test]
 fn invalid_renewals_are_reported() {
-    let (consumer, provider) = ledgers();
+    let (borrower, provider) = ledgers();
     let signed_by = |row: &mut Row, renewal: Renewal, by: u8| {
         *row =
             Row::put(Table::Renewals, row.key.clone(), &RenewalRecord { renewal: Signed::new(renewal, &signer(by)) });
@@ -174,19 +174,19 @@ fn invalid_renewals_are_reported() {
             signed_by(row, Renewal { price: rate("0.1EUR/h"), ..renewal }, 2);
         }
     });
-    assert_eq!(kinds(&contradictions(&consumer, &dearer)), [ProblemKind::TwoContracts]);
+    assert_eq!(kinds(&contradictions(&borrower, &dearer)), [ProblemKind::TwoContracts]);
     let lost: Vec<Row> =
         provider.iter().filter(|row| row.table != Table::Renewals || number(row) != 2).cloned().collect();
-    assert_eq!(kinds(&contradictions(&consumer, &lost)), [ProblemKind::Missing]);
-    assert_eq!(kinds(&contradictions(&lost, &consumer)), [ProblemKind::Missing]);
+    assert_eq!(kinds(&contradictions(&borrower, &lost)), [ProblemKind::Missing]);
+    assert_eq!(kinds(&contradictions(&lost, &borrower)), [ProblemKind::Missing]);
     assert_eq!(
-        contradictions(&provider, &consumer_without_renewals(&consumer)),
+        contradictions(&provider, &borrower_without_renewals(&borrower)),
         [],
         "a lost response is no contradiction"
     );
 }
 
-fn consumer_without_renewals(rows: &[Row]) -> Vec<Row> {
+fn borrower_without_renewals(rows: &[Row]) -> Vec<Row> {
     rows.iter().filter(|row| row.table != Table::Renewals).cloned().collect()
 }
 
@@ -207,7 +207,7 @@ fn a_damaged_row_is_reported() {
 
 #[test]
 fn contract_live_at_one_party_is_a_contradiction() {
-    let (consumer, provider) = ledgers();
+    let (borrower, provider) = ledgers();
     // The provider's ledger, as it was before the first contract ended.
     let mut last: BTreeMap<Vec<u8>, Row> = BTreeMap::new();
     for row in provider.iter().filter(|row| row.table == Table::Contracts) {
@@ -217,24 +217,24 @@ fn contract_live_at_one_party_is_a_contradiction() {
         }
     }
     let live_contracts: Vec<Row> = last.into_values().chain(provider_renewals(&provider)).collect();
-    let found = contradictions(&consumer, &live_contracts);
+    let found = contradictions(&borrower, &live_contracts);
     assert_eq!(kinds(&found), [ProblemKind::EndMismatch]);
     assert!(found[0].text.ends_with("is live in the other"), "{}", found[0]);
     // The seller stores a contract before the buyer gets it.
     let other = alive_alone(&live_contracts);
-    assert!(kinds(&contradictions(&consumer, &other)).contains(&ProblemKind::Missing));
+    assert!(kinds(&contradictions(&borrower, &other)).contains(&ProblemKind::Missing));
     // A contract that only the seller has is a contradiction while it is live, but not after its end.
-    let found = contradictions(&live_contracts, &alive_alone(&consumer));
+    let found = contradictions(&live_contracts, &alive_alone(&borrower));
     assert!(kinds(&found).contains(&ProblemKind::Missing), "{found:?}");
 }
 
 #[test]
 fn events_after_a_copy_are_no_contradiction() {
-    let (consumer, provider) = ledgers();
+    let (borrower, provider) = ledgers();
     let ours = Some(id(C));
     let theirs = Some(id(P));
     let between = |rows: &[Row], until| {
-        let full = LedgerCopy { owner: ours, rows: &consumer, until: None };
+        let full = LedgerCopy { owner: ours, rows: &borrower, until: None };
         let copy = LedgerCopy { owner: theirs, rows, until };
         let found = kinds(&contradictions_between(full, copy));
         assert_eq!(found, kinds(&contradictions_between(copy, full)), "the order of the ledgers must not matter");

@@ -170,8 +170,8 @@ fn an_allocation_keeps_its_id_when_its_seller_begins_to_grant_away_times() {
             world.crash(P);
         }
         let contract = world.live(P)[0].id;
-        let customer = id(C);
-        world.input(P, Input::Manager(ToContract::LookUp { inquiry: 1, contract, customer, trace: Trace::None }));
+        let borrower = id(C);
+        world.input(P, Input::Manager(ToContract::LookUp { inquiry: 1, contract, borrower, trace: Trace::None }));
         let found = world.nodes[P].effects.iter().find_map(|effect| match effect {
             Effect::Vfabric(ToVfabric::LookedUp { found, .. }) => found.as_ref(),
             _ => None,

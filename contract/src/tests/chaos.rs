@@ -58,8 +58,8 @@ struct Run {
     world: World,
     /// Number of keys used so far.
     keys: u8,
-    /// Whether the consumer has crashed, which also erases REAR's memory.
-    consumer_crashed: bool,
+    /// Whether the borrower has crashed, which also erases REAR's memory.
+    borrower_crashed: bool,
     ended: [usize; 256],
 }
 
@@ -68,7 +68,7 @@ impl Run {
         let config = Config { answer_within: Span::secs(3), ..Config::default() };
         let mut world = World::new(config);
         world.frees_at_once = frees_at_once;
-        Self { world, keys: 0, consumer_crashed: false, ended: [0; 256] }
+        Self { world, keys: 0, borrower_crashed: false, ended: [0; 256] }
     }
 
     fn key(&self, random: u8) -> Option<u8> {
@@ -140,11 +140,11 @@ impl Run {
             Action::Pass(millis) => world.advance(Span::millis(millis), false),
             Action::Free => world.free(),
             Action::Crash(node) => {
-                self.consumer_crashed |= node == C;
+                self.borrower_crashed |= node == C;
                 world.crash(node);
             }
             Action::CrashAfterNext(node) => {
-                self.consumer_crashed |= node == C;
+                self.borrower_crashed |= node == C;
                 world.nodes[node].crash_after_batch = true;
             }
             Action::PeerUp(node) => world.input(node, Input::Manager(ToContract::PeerUp { node: id(1 - node) })),
@@ -177,7 +177,7 @@ impl Run {
             // seller a RELEASE.
             let sellers = world.view(P, view.id).end;
             assert!(
-                view.end == sellers || self.consumer_crashed && view.end < sellers,
+                view.end == sellers || self.borrower_crashed && view.end < sellers,
                 "both parties must have the same renewals"
             );
             assert_eq!(view.state, ContractState::Active);
@@ -187,7 +187,7 @@ impl Run {
         world.run(Span::secs(70));
         world.check_idle();
         assert_eq!(world.used(P), 0, "no capacity may stay reserved");
-        if !self.consumer_crashed {
+        if !self.borrower_crashed {
             for key in 1..=self.keys {
                 // Each purchase has one outcome; each further request to end it also gets a response.
                 let refusals = world.refusals(key).len();
@@ -266,7 +266,7 @@ fn both_parties_agree_after_crash_at_any_event() {
                 for after_batch in [false, true] {
                     let mut run = Run::new(true);
                     run.keys = 1;
-                    run.consumer_crashed = node == C;
+                    run.borrower_crashed = node == C;
                     let world = &mut run.world;
                     let mut step = 0;
                     let mut maybe_crash = |world: &mut World| {

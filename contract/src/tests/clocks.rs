@@ -264,7 +264,7 @@ fn lease_counts_from_sent_keepalive() {
     let mut world = World::new(Config::default());
     let contract = world.buy_contract(1, Mode::Direct);
     world.activate(contract);
-    // The provider sends no keepalive, and answers the consumer's only one late.
+    // The provider sends no keepalive, and answers the borrower's only one late.
     while !world.in_transit.iter().any(|message| matches!(message, Message::Request { to: P, .. })) {
         world.advance(Span::millis(10), false);
     }

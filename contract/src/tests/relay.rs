@@ -111,7 +111,7 @@ fn relayed_contract_is_not_found_for_deployment() {
     for (node, buyer, there) in [(SC, C, false), (SP, SC, false), (P4, SP, true)] {
         let contract = world.live(node).into_iter().find(|view| view.buyer == id(buyer)).unwrap().id;
         let trace = rear_proto::Trace::None;
-        world.input(node, Input::Manager(ToContract::LookUp { inquiry: 7, contract, customer: id(buyer), trace }));
+        world.input(node, Input::Manager(ToContract::LookUp { inquiry: 7, contract, borrower: id(buyer), trace }));
         let found = world.nodes[node].effects.iter().find_map(|effect| match effect {
             Effect::Vfabric(ToVfabric::LookedUp { inquiry: 7, found, .. }) => Some(found.is_some()),
             _ => None,
@@ -226,7 +226,7 @@ fn front_contracts_end_before_back_contracts() {
 }
 
 #[test]
-fn chain_renews_from_provider_to_consumer() {
+fn chain_renews_from_provider_to_borrower() {
     let mut world = chain();
     let mut plan = order_plan(id(SC), 1, Mode::Direct);
     (plan.renew, plan.term) = (true, Span::secs(300));

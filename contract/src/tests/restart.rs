@@ -20,7 +20,7 @@ fn live_contracts_resume_after_restart() {
         assert_eq!(world.routers(node), (1, 0));
         let restored = |effect: &Effect| matches!(effect, Effect::Rear(ToRear::Restored { .. }));
         assert_eq!(world.nodes[node].effects.iter().any(restored), node == C);
-        let restored = |effect: &Effect| matches!(effect, Effect::Vfabric(ToVfabric::Restored { customer, .. }) if *customer == id(C));
+        let restored = |effect: &Effect| matches!(effect, Effect::Vfabric(ToVfabric::Restored { borrower, .. }) if *borrower == id(C));
         assert_eq!(world.nodes[node].effects.iter().any(restored), node == P);
         let after = world.view(node, contract);
         assert_eq!((after.digest, after.end), (before.digest, before.end));

@@ -214,14 +214,14 @@ fn completed_contract_improves_rating() {
 }
 
 #[test]
-fn a_signed_contract_is_found_for_its_customer_alone() {
+fn a_signed_contract_is_found_for_its_borrower_alone() {
     let mut world = World::new(Config::default());
     let contract = world.buy_contract(1, Mode::Direct);
-    let mut found = |node: usize, customer: usize| {
+    let mut found = |node: usize, borrower: usize| {
         let trace = rear_proto::Trace::None;
-        world.input(node, Input::Manager(ToContract::LookUp { inquiry: 1, contract, customer: id(customer), trace }));
+        world.input(node, Input::Manager(ToContract::LookUp { inquiry: 1, contract, borrower: id(borrower), trace }));
         match world.nodes[node].effects.pop() {
-            Some(Effect::Vfabric(ToVfabric::LookedUp { found, .. })) => found.map(|found| found.customer),
+            Some(Effect::Vfabric(ToVfabric::LookedUp { found, .. })) => found.map(|found| found.borrower),
             other => panic!("{other:?}"),
         }
     };

@@ -10,7 +10,7 @@ fn ana() -> UserName {
     "ana".parse().unwrap()
 }
 
-/// Tells the consumer's supernode that the consumer is Ana's, and that she may have two cores.
+/// Tells the borrower's supernode that the borrower is Ana's, and that she may have two cores.
 fn enrol(world: &mut World) {
     let roster = Roster { users: [(id(C), ana())].into(), limits: [(ana(), cores(2))].into() };
     world.input(SC, Input::Manager(ToContract::Roster(roster)));
@@ -44,7 +44,7 @@ fn a_limit_counts_holds_and_orders_without_a_name() {
 }
 
 #[test]
-fn a_lender_can_tell_users_apart_but_not_guess_their_names() {
+fn a_provider_can_tell_users_apart_but_not_guess_their_names() {
     let mut world = chain();
     for (key, user) in (1..).zip(["ana", "ana", "ben"]) {
         order(&mut world, key, Mode::Direct, Some(user));

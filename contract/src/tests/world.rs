@@ -18,12 +18,12 @@ use rear_proto::{
 use super::samples::*;
 use crate::{Config, Effect, Input, Manager};
 
-/// Index of the consumer.
+/// Index of the borrower.
 pub(super) const C: usize = 0;
 /// Index of the provider.
 pub(super) const P: usize = 1;
 
-/// Index of the consumer's supernode in a chain.
+/// Index of the borrower's supernode in a chain.
 pub(super) const SC: usize = 1;
 /// Index of the provider's supernode in a chain.
 pub(super) const SP: usize = 2;

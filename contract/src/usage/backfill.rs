@@ -58,7 +58,7 @@ impl Backfill {
             && let Some(meter) = Meter::of(record, record.since)
         {
             let ended = record.end.map(|end| end.at);
-            let joined = record.link.map(|link| link.other);
+            let joined = record.pairing.map(|pairing| pairing.other);
             self.contracts.insert(id, Used { meter, term: contract.term, ended, is_abroad: record.abroad, joined });
         }
     }

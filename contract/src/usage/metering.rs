@@ -196,8 +196,8 @@ fn meter_for(now: Time, me: &ThisNode, contracts: &Contracts, id: &ContractId) -
     if meter.account.direction == Direction::Borrowed && me.role != Role::Supernode {
         meter.account.peer = Some(entry.provider(me.domain));
     }
-    if let Some(link) = record.link {
-        let joined = Meter::of(&contracts.get(&link.other)?.record, now)?;
+    if let Some(pairing) = record.pairing {
+        let joined = Meter::of(&contracts.get(&pairing.other)?.record, now)?;
         meter.account = meter.account.at_relay(record.abroad, joined.account)?;
     }
 

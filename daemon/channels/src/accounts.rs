@@ -52,7 +52,7 @@ pub struct Accounts {
 struct Known {
     /// The accounts for intents of this node, by the place of the service.
     own: BTreeMap<Placement, Account>,
-    /// The accounts for customers' workloads, by contract and name.
+    /// The accounts for borrowers' workloads, by contract and name.
     received: BTreeMap<ContractId, BTreeMap<String, Vec<NamedAccount>>>,
 }
 
@@ -105,7 +105,7 @@ impl Accounts {
     pub(crate) async fn of_own(&self, on: Placement, workload: &str) -> Result<Vec<NamedAccount>, Refusal> {
         let name = workload.to_owned();
         let query = move |managers: &Managers, _: Time| {
-            let request = managers.vfabric.consumer().request_at(on, &name);
+            let request = managers.vfabric.borrower().request_at(on, &name);
             request.map_or(Some(Vec::new()), |request| managers.orchestrator.accounts_for(request))
         };
         let services = self.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
@@ -122,7 +122,7 @@ impl Accounts {
 
     // -- at the provider of a workload ------------------------------------------------------------------
 
-    /// Stores the accounts that came with the Deploy of a customer's workload.
+    /// Stores the accounts that came with the Deploy of a borrower's workload.
     ///
     /// # Errors
     /// `TooLarge` if the contract has too many workloads with accounts.

@@ -68,7 +68,7 @@ struct KnownServices {
     list: ServiceList,
     /// Replicas of the list that run on this node, by token.
     here: BTreeMap<Key, String>,
-    /// The contract of a customer's workload. After a restart, the agent doesn't know it until the customer is back.
+    /// The contract of a borrower's workload. After a restart, the agent doesn't know it until the borrower is back.
     contract: Option<ContractId>,
 }
 
@@ -82,7 +82,7 @@ impl KnownServices {
 /// The user of a workload on this node.
 enum User {
     Own(Instance),
-    Customer(ContractId, Instance),
+    Borrower(ContractId, Instance),
 }
 
 impl ServiceNetwork {
@@ -97,7 +97,7 @@ impl ServiceNetwork {
         let _ = self.parts.set(Parts { agent, tunnels, backends, saved });
     }
 
-    /// Returns whether an instance had links to other providers when this node last heard from its customer.
+    /// Returns whether an instance had links to other providers when this node last heard from its borrower.
     pub fn has_saved_permit(&self, instance: &Instance) -> bool {
         let saved = self.parts.get().and_then(|parts| parts.saved.get(&instance.to_string()));
         saved.is_some_and(|saved| saved.has_permit())
@@ -109,12 +109,12 @@ impl ServiceNetwork {
 
     async fn user_of(&self, parts: &Parts, id: &str) -> Option<User> {
         match self.known(id).and_then(|known| known.contract) {
-            Some(contract) => Some(User::Customer(contract, Instance::parse(id)?)),
+            Some(contract) => Some(User::Borrower(contract, Instance::parse(id)?)),
             None => parts.user_of(id).await,
         }
     }
 
-    /// Passes each new permit of a customer's workload on, and notes the workload in `holder` meanwhile; never ends.
+    /// Passes each new permit of a borrower's workload on, and notes the workload in `holder` meanwhile; never ends.
     async fn pass_permits(&self, id: &str, mut known: Known, holder: &mut Option<Guest>) {
         let mut passed = None;
         while let Some(parts) = self.parts.get()
@@ -133,11 +133,11 @@ impl ServiceNetwork {
         std::future::pending().await
     }
 
-    /// Stores each change in the services of a customer's workload; never ends.
+    /// Stores each change in the services of a borrower's workload; never ends.
     async fn save_changes(&self, id: &str, mut known: Known) {
         while let Some(parts) = self.parts.get()
             && known.changed().await.is_ok()
-            && let Some(User::Customer(_, instance)) = parts.user_of(id).await
+            && let Some(User::Borrower(_, instance)) = parts.user_of(id).await
         {
             let _turn = self.saving.lock().await;
             self.save(parts, instance).await;
@@ -187,8 +187,8 @@ impl ServiceNetwork {
                         pauses.reset();
                     }
                 }
-                Some(User::Customer(contract, instance)) => {
-                    let has_learned = Self::follow_customer(parts, &guest(contract, instance), known).await;
+                Some(User::Borrower(contract, instance)) => {
+                    let has_learned = Self::follow_borrower(parts, &guest(contract, instance), known).await;
                     if has_learned {
                         pauses.reset();
                     }
@@ -199,8 +199,8 @@ impl ServiceNetwork {
         std::future::pending().await
     }
 
-    /// Follows the services of a customer's workload until the connection ends; returns whether it learned any.
-    async fn follow_customer(parts: &Parts, guest: &Guest, known: &watch::Sender<Option<Arc<KnownServices>>>) -> bool {
+    /// Follows the services of a borrower's workload until the connection ends; returns whether it learned any.
+    async fn follow_borrower(parts: &Parts, guest: &Guest, known: &watch::Sender<Option<Arc<KnownServices>>>) -> bool {
         let Guest { contract, workload, instance: id } = guest;
         let contract = *contract;
         let (lists, latest) = watch::channel(None);
@@ -210,7 +210,7 @@ impl ServiceNetwork {
         };
         let store = |list: ServiceList| {
             let storing = async move {
-                // The customer may already count the siblings that stop after it as gone.
+                // The borrower may already count the siblings that stop after it as gone.
                 if parts.is_terminating(id).await && known.borrow().is_some() {
                     return;
                 }
@@ -275,7 +275,7 @@ impl Parts {
         let of = instance.clone();
         let contract = self.agent.read(move |managers, _| managers.vfabric.provider().contract_of(&of)).await.ok()?;
         Some(match contract {
-            Some(contract) => User::Customer(contract, instance),
+            Some(contract) => User::Borrower(contract, instance),
             None => User::Own(instance),
         })
     }
@@ -283,7 +283,7 @@ impl Parts {
     /// Returns the replicas of a list for a workload under `recipient` that run on this node.
     async fn find_here(&self, recipient: ContractId, list: &ServiceList) -> BTreeMap<Key, String> {
         let all =
-            self.agent.read(|managers, _| managers.vfabric.provider().customers_instances().collect::<Vec<_>>()).await;
+            self.agent.read(|managers, _| managers.vfabric.provider().borrowers_instances().collect::<Vec<_>>()).await;
         let tokens = all.unwrap_or_default().into_iter().filter_map(|(contract, instance)| {
             Some((self.tunnels.token(contract, recipient, &instance.workload)?, instance.to_string()))
         });
@@ -390,7 +390,7 @@ impl WorkloadNetwork {
     async fn find_replicas(&self, id: &str, name: &str) -> Option<Vec<Option<String>>> {
         let parts = self.0.parts.get()?;
         let contract = match self.0.user_of(parts, id).await? {
-            User::Customer(contract, _) => contract,
+            User::Borrower(contract, _) => contract,
             User::Own(Instance { allocation, workload }) => {
                 let services = parts.tunnels.services_of(Placement::Local(allocation), &workload, None).await?;
                 let all = services.services.iter().find(|service| service.name == name)?.all_ports.as_ref()?;

@@ -26,10 +26,10 @@
 //! | `zero_rtt.rs` | the first request to a distant end, inside the handshake |
 //! | `services.rs`, `service_list.rs` | connections between the workloads of one intent; the list of their names |
 //! | `networks.rs` | streams in the networks of federations, without a contract |
-//! | `library.rs` | requests of providers to the library of their customer |
+//! | `library.rs` | requests of providers to the library of their borrower |
 //! | `accounts.rs` | accounts at offered services, for the workloads that use them |
 //! | `liqo.rs` | the agreement to use Liqo for a contract |
-//! | `pods.rs` | the state of a customer's pods, and calls to their containers |
+//! | `pods.rs` | the state of a borrower's pods, and calls to their containers |
 //! | `volumes.rs` | streams that copy or delete the volumes of a workload |
 //! | `messages.rs`, `secure.rs`, `metered.rs` | the layers of a stream: first messages, encryption, metering and cutting |
 //! | `meter.rs`, `limits.rs`, `openings.rs`, `shares.rs` | traffic counters; limits for one contract and for all contracts of a relay |
@@ -167,7 +167,7 @@ impl Tunnels {
         }))
     }
 
-    /// Returns the bytes of all contracts so far: towards their providers, and towards their consumers.
+    /// Returns the bytes of all contracts so far: towards their providers, and towards their borrowers.
     pub fn traffic(&self) -> (u64, u64) {
         self.0.routers.traffic()
     }

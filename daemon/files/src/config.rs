@@ -145,15 +145,15 @@ kernel::settings! {
         /// Maximum disk space that the library may use.
         pub size: Quantity,
         /// Percentage of the library's available space that is reserved for this node, up to 50. The available space is
-        /// the part of the library that this node's own files don't already use. Customers who run workloads here store
-        /// their files in that space. Each customer must leave the same percentage free for other customers too. With
-        /// 10, all customers together can use 90% of the available space, and a single customer 80%.
+        /// the part of the library that this node's own files don't already use. Borrowers who run workloads here store
+        /// their files in that space. Each borrower must leave the same percentage free for other borrowers too. With
+        /// 10, all borrowers together can use 90% of the available space, and a single borrower 80%.
         ///
         /// The room is the space that this node's own files leave.
         pub kept_share: u8,
         /// The allowance of library space that each contract gets for its files and images. If a contract includes a
         /// larger amount of storage, that amount is its allowance. A contract can only exceed its allowance while the
-        /// library has enough space left for other customers.
+        /// library has enough space left for other borrowers.
         pub least_allowance: Quantity,
     }
 }

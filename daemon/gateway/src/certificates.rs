@@ -33,12 +33,14 @@ pub(super) async fn watch(agent: AgentHandle, identity: Arc<Identity>, unknown: 
 /// Connects to `all` partners that are more than planned, or only to those that have failed.
 async fn check(agent: &AgentHandle, identity: &Identity, all: bool) {
     let query = move |managers: &Managers, _: Time| {
-        let partners = managers.federation.interconnect().links();
-        let partners = partners.filter(|(partner, link)| {
-            link.has_begun() && (all || managers.federation.zones().has_failed_to_connect(partner))
+        let partners = managers.federation.interconnect().relationships();
+        let partners = partners.filter(|(partner, relationship)| {
+            relationship.has_begun() && (all || managers.federation.zones().has_failed_to_connect(partner))
         });
         partners
-            .filter_map(|(partner, link)| Some((*partner, link.name().to_owned(), link.web()?.address.clone())))
+            .filter_map(|(partner, relationship)| {
+                Some((*partner, relationship.name().to_owned(), relationship.web()?.address.clone()))
+            })
             .collect()
     };
     let partners: Vec<(DomainKey, String, String)> = agent.read(query).await.unwrap_or_default();

@@ -22,7 +22,7 @@ use daemon_http::{
     problem::{Problem, described, unexpected},
 };
 use daemon_library::Library;
-use federation::interconnect::{GatewayReport, HttpMessage, PartnerLink};
+use federation::interconnect::{GatewayReport, HttpMessage, Relationship};
 use kernel::{DomainKey, Time};
 use rear_proto::{Code, Refusal, operator::ZoneId};
 use serde_json::{Value, json};
@@ -107,22 +107,23 @@ async fn authorise(agent: &AgentHandle, caller: Caller, call: &Call) -> Result<D
         let interconnect = managers.federation.interconnect();
         let is_here = interconnect.federator().is_some_and(|own| own.id.as_str() == destination);
         let partner = interconnect.with_certificate(&caller.fingerprint, now)?;
-        (is_here && interconnect.link(&partner)?.web()?.id == origin).then_some(partner)
+        (is_here && interconnect.relationship(&partner)?.web()?.id == origin).then_some(partner)
     };
     agent.read(find_partner).await?.ok_or_else(|| Refusal::from(Code::NotAMember).into())
 }
 
-/// Reads the partner link to a partner.
-async fn read_link<T: Send + 'static>(
+/// Reads the relationship with a partner.
+async fn read_relationship<T: Send + 'static>(
     agent: &AgentHandle,
     partner: DomainKey,
-    read_link: impl FnOnce(&Managers, &PartnerLink) -> Result<T, Refusal> + Send + 'static,
+    read_relationship: impl FnOnce(&Managers, &Relationship) -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, Problem> {
-    let read_link = move |managers: &Managers, _: Time| match managers.federation.interconnect().link(&partner) {
-        Some(link) => read_link(managers, link),
-        None => Err(Code::NotAMember.into()),
-    };
-    Ok(agent.read(read_link).await??)
+    let read_relationship =
+        move |managers: &Managers, _: Time| match managers.federation.interconnect().relationship(&partner) {
+            Some(relationship) => read_relationship(managers, relationship),
+            None => Err(Code::NotAMember.into()),
+        };
+    Ok(agent.read(read_relationship).await??)
 }
 
 async fn store_messages(agent: &AgentHandle, partner: DomainKey, messages: Vec<HttpMessage>) -> Result<(), Problem> {
@@ -136,13 +137,13 @@ async fn register_partner(Authorised { agent, partner, call }: Authorised) -> An
     let request = number(&call.request_id);
     let origin = call.clone();
     // Repeating a registration changes nothing, and gets the same response.
-    let messages = read_link(&agent, partner, move |_, link| {
-        let is_registered = link.theirs().is_some_and(|theirs| theirs.registers.is_some());
+    let messages = read_relationship(&agent, partner, move |_, relationship| {
+        let is_registered = relationship.theirs().is_some_and(|theirs| theirs.registers.is_some());
         let registers = (!is_registered).then_some(HttpMessage::AccessRequest(Some(request)));
         Ok(registers.into_iter().chain([HttpMessage::Description(origin.description()?)]).collect())
     });
     store_messages(&agent, partner, messages.await?).await?;
-    let answer = read_link(&agent, partner, move |managers, link| {
+    let answer = read_relationship(&agent, partner, move |managers, relationship| {
         let own = managers.federation.interconnect().federator().ok_or_else(|| Refusal::from(Code::NotAMember))?;
         Ok(RegistrationResponse {
             request_id: call.request_id,
@@ -154,7 +155,7 @@ async fn register_partner(Authorised { agent, partner, call }: Authorised) -> An
             mnc: own.mnc.clone(),
             locator: own.locator.clone().unwrap_or_default(),
             country: own.country.to_string(),
-            partner_zone: link.statement().shares.values().map(ZoneDescription::of).collect(),
+            partner_zone: relationship.statement().shares.values().map(ZoneDescription::of).collect(),
         })
     });
     Ok(axum::Json(json!(answer.await?)))
@@ -166,8 +167,8 @@ async fn describe(Authorised { agent, partner, call }: Authorised) -> Answer {
 }
 
 async fn deregister_partner(Authorised { agent, partner, .. }: Authorised) -> Answer {
-    let check = read_link(&agent, partner, |_, link| {
-        let Some(theirs) = link.theirs().filter(|theirs| theirs.registers.is_some()) else {
+    let check = read_relationship(&agent, partner, |_, relationship| {
+        let Some(theirs) = relationship.theirs().filter(|theirs| theirs.registers.is_some()) else {
             return Err(Refusal::new(Code::NotFound, "no federation exists with this partner"));
         };
         if theirs.wants.is_empty() {
@@ -194,15 +195,15 @@ async fn register_zones(Authorised { agent, partner, call }: Authorised) -> Answ
     let zones = zones(&call)?;
     let request = number(&call.request_id);
     let wanted = zones.clone();
-    let messages = read_link(&agent, partner, move |_, link| {
-        if link.theirs().is_none_or(|theirs| theirs.registers.is_none()) {
+    let messages = read_relationship(&agent, partner, move |_, relationship| {
+        if relationship.theirs().is_none_or(|theirs| theirs.registers.is_none()) {
             return Err(Refusal::new(Code::NotShared, "register the federation first"));
         }
         // Missing zones get the same message, so that partners can't probe for zones that are not shared with them.
-        if let Some(zone) = wanted.iter().find(|zone| !link.statement().shares.contains_key(zone)) {
+        if let Some(zone) = wanted.iter().find(|zone| !relationship.statement().shares.contains_key(zone)) {
             return Err(Refusal::new(Code::NotFound, format!("zone {zone} is not shared with you")));
         }
-        let is_known = |zone: &ZoneId| link.theirs().is_some_and(|theirs| theirs.wants.contains_key(zone));
+        let is_known = |zone: &ZoneId| relationship.theirs().is_some_and(|theirs| theirs.wants.contains_key(zone));
         Ok(wanted
             .into_iter()
             .filter(|zone| !is_known(zone))
@@ -210,13 +211,13 @@ async fn register_zones(Authorised { agent, partner, call }: Authorised) -> Answ
             .collect())
     });
     store_messages(&agent, partner, messages.await?).await?;
-    let answer = read_link(&agent, partner, move |managers, link| {
+    let answer = read_relationship(&agent, partner, move |managers, relationship| {
         let interconnect = managers.federation.interconnect();
         let granted = zones.iter().map(|id| {
             // Without a quota, the limit is the zone's capacity minus the guarantees of other partners.
             let offers = managers.discovery.offers_of_domain();
             let whole = managers.federation.guarantees(offers, Some((&partner, id))).available_in(id);
-            let quota = link.quota(id);
+            let quota = relationship.quota(id);
             GrantedZone {
                 zone_id: id.to_string(),
                 registration_token: request.to_string(),
@@ -249,8 +250,8 @@ async fn zone_shared(Authorised { agent, partner, call }: Authorised) -> Answer 
 async fn zone_unshared(Authorised { agent, partner, call }: Authorised) -> Answer {
     let zone: ZoneId = parsed(call.zone.as_deref().unwrap_or_default())?;
     let wanted = zone.clone();
-    let check = read_link(&agent, partner, move |_, link| {
-        if link.statement().wants.contains_key(&wanted) {
+    let check = read_relationship(&agent, partner, move |_, relationship| {
+        if relationship.statement().wants.contains_key(&wanted) {
             let text = format!(
                 "you can't stop sharing zone {wanted} while your partner has it registered: ask the partner's \
                  operator to deregister the zone first"

@@ -1,9 +1,9 @@
 //! Brings the results that allocations have left on a cluster's disk to the node of their job.
 //!
 //! ```text
-//!  sender ── Offer ──► customer ── wanted? ──► sender ── ready ──► customer ── Call, as to a worker ──► sender
+//!  sender ── Offer ──► borrower ── wanted? ──► sender ── ready ──► borrower ── Call, as to a worker ──► sender
 //! ```
-//! The sender removes a folder once the customer has stored its results, or no longer has their job. If the two nodes
+//! The sender removes a folder once the borrower has stored its results, or no longer has their job. If the two nodes
 //! aren't connected, a supernode of their domain passes the streams on.
 
 use std::{
@@ -41,7 +41,7 @@ use crate::{
 
 /// The time between two looks at the shared disk; well below the time for which a job waits for a delivery.
 const DELIVERY_INTERVAL: Duration = Duration::from_secs(5);
-/// The time between two checks of whether the customer has stored everything.
+/// The time between two checks of whether the borrower has stored everything.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest wait for an envelope or for its response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -59,9 +59,9 @@ struct Envelope {
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Purpose {
-    /// The sender has results. The stream stays open while the customer fetches them.
+    /// The sender has results. The stream stays open while the borrower fetches them.
     Offer,
-    /// One of the customer's calls follows.
+    /// One of the borrower's calls follows.
     Call,
 }
 
@@ -119,13 +119,13 @@ impl Jobs {
         reading.await.unwrap_or_default()
     }
 
-    /// Lets the customer fetch the results in a folder, and removes that.
+    /// Lets the borrower fetch the results in a folder, and removes that.
     async fn offer(&self, via: NodeId, ReturnAddress { node, job }: ReturnAddress, folder: PathBuf) -> io::Result<()> {
         let transport = &self.0.parts.transport;
         let envelope = Envelope { from: transport.id(), to: node, job, purpose: Purpose::Offer };
         let (mut stream, is_wanted) = envelope.send(transport, via).await?;
         if is_wanted {
-            // The customer accepts one offer for a job at a time, so no other node has this folder open.
+            // The borrower accepts one offer for a job at a time, so no other node has this folder open.
             let opened = folder.clone();
             let results = spawn_blocking(move || Undelivered::open(&opened, job)).await??;
             self.0.offered.lock().insert(job, results.clone());

@@ -145,7 +145,7 @@ impl Download {
                 Kind::Symlink(target) if harmless.top.is_some() => {
                     tree.add_text(&wanted, &[target.as_os_str().as_bytes(), b"\n"].concat())?
                 }
-                Kind::Symlink(target) => tree.add(&wanted, Item::Link(target), attributes, member.content)?,
+                Kind::Symlink(target) => tree.add(&wanted, Item::Symlink(target), attributes, member.content)?,
                 Kind::Folder => tree.add(&wanted, Item::Folder, attributes, member.content)?,
                 Kind::File => {
                     tree.add(&wanted, Item::File { size: member.size, digest }, attributes, member.content)?

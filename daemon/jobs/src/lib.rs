@@ -1,4 +1,4 @@
-//! The executor of jobs at their customer: stays connected to workers, stores their results, and reports them to the agent.
+//! The executor of jobs at their borrower: stays connected to workers, stores their results, and reports them to the agent.
 //!
 //! ```text
 //!  worker ── result ──► slot ──► journal of the job ── on the disk ──► agent ── in the ledger ──► worker removes it

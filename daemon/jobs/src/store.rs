@@ -1,4 +1,4 @@
-//! The folder of a job at its customer.
+//! The folder of a job at its borrower.
 //!
 //! | file | contents |
 //! |---|---|

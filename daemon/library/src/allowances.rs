@@ -1,7 +1,7 @@
-//! Decides whether the files of a customer's workload may enter this node's library.
+//! Decides whether the files of a borrower's workload may enter this node's library.
 //!
-//! The *room* is the space that the owner's files leave. Customers together leave one part of it to the owner. A single customer, and
-//! any contract beyond its allowance, leaves another part to the other customers. A file counts once, however many workloads use it.
+//! The *room* is the space that the owner's files leave. Borrowers together leave one part of it to the owner. A single borrower, and
+//! any contract beyond its allowance, leaves another part to the other borrowers. A file counts once, however many workloads use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use kernel::{Digest, NodeId, Span};
 use rear_proto::{Code, Refusal, data::StorageBudget};
 use vfabric::messages::Instance;
 
-/// The limits for the files of customers.
+/// The limits for the files of borrowers.
 #[derive(Debug, Clone, Copy)]
 pub struct FileLimits {
     /// The allowance of a contract that has less storage, in bytes.
@@ -21,11 +21,11 @@ pub struct FileLimits {
 /// Blobs with the sizes that manifests state. A false size makes another entry, so it can't change the account of others.
 pub(super) type Blobs = BTreeSet<(Digest, u64)>;
 
-/// A workload of a customer.
+/// A workload of a borrower.
 #[derive(Debug, Clone)]
 pub(super) struct Claimant {
     pub(super) instance: Instance,
-    pub(super) customer: NodeId,
+    pub(super) borrower: NodeId,
     /// Tells the versions of the workload apart.
     pub(super) program: Digest,
     /// The storage of its contract, in bytes.
@@ -33,7 +33,7 @@ pub(super) struct Claimant {
     pub(super) budget: Option<StorageBudget>,
 }
 
-/// The blobs that the workloads of customers use, or are copying, each with its claimant.
+/// The blobs that the workloads of borrowers use, or are copying, each with its claimant.
 #[derive(Debug, Default)]
 pub(super) struct Claims(BTreeMap<Instance, (Claimant, Blobs)>);
 
@@ -61,7 +61,7 @@ impl Claims {
     /// Adds blobs to those of a workload, if they fit into `room`, which includes the space that all of them take already.
     ///
     /// # Errors
-    /// `Storage`, with a sentence for the customer. It has a time for a retry if they only have to wait for other workloads.
+    /// `Storage`, with a sentence for the borrower. It has a time for a retry if they only have to wait for other workloads.
     pub(super) fn add(&mut self, by: &Claimant, wanted: &Blobs, room: u64, limits: FileLimits) -> Result<(), Refusal> {
         let Some(obstacle) = self.obstacle(by, wanted, room, limits) else {
             self.note(by, wanted);
@@ -95,11 +95,11 @@ impl Claims {
         let for_all = room - part;
         let for_one = room - 2 * part;
         let of_contract = bytes(&self.with(wanted, |claim| claim.instance.allocation == by.instance.allocation));
-        let of_customer = bytes(&self.with(wanted, |claim| claim.customer == by.customer));
+        let of_borrower = bytes(&self.with(wanted, |claim| claim.borrower == by.borrower));
         let allowance = by.storage.max(limits.least_allowance);
         of_budget()
             .or_else(|| {
-                exceeds(of_customer, for_one, "in the provider's library (library.size), one borrower may use at most")
+                exceeds(of_borrower, for_one, "in the provider's library (library.size), one borrower may use at most")
             })
             .or_else(|| (all > for_all).then(|| "other borrowers have filled the provider's library".to_owned()))
             .or_else(|| {
@@ -135,11 +135,11 @@ mod tests {
     const ROOM: u64 = 1000;
 
     /// Claims one file for a workload; returns the sentence of a refusal.
-    fn claim(claims: &mut Claims, customer: u8, contract: u8, storage: u64, file: &str, size: u64) -> Option<String> {
+    fn claim(claims: &mut Claims, borrower: u8, contract: u8, storage: u64, file: &str, size: u64) -> Option<String> {
         let instance = Instance { allocation: AllocationId([contract; 16]), workload: file.to_owned() };
         let by = Claimant {
             instance,
-            customer: NodeId([customer; 32]),
+            borrower: NodeId([borrower; 32]),
             program: Digest::of(b"first"),
             budget: None,
             storage,
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn one_customer_leaves_room_for_others_whatever_it_has_bought() {
+    fn one_borrower_leaves_room_for_others_whatever_it_has_bought() {
         let mut claims = Claims::default();
         assert!(
             claim(&mut claims, 1, 1, ROOM, "huge", 801)
@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
         let instance = Instance { allocation: AllocationId([1; 16]), workload: "model".to_owned() };
         let mut by =
-            Claimant { instance, customer: NodeId([1; 32]), program: Digest::of(b"first"), budget: None, storage: 0 };
+            Claimant { instance, borrower: NodeId([1; 32]), program: Digest::of(b"first"), budget: None, storage: 0 };
         claims.forget_former(&by);
         assert_eq!(bytes(&claims.all(&Blobs::new())), 800);
         by.program = Digest::of(b"second");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn customers_together_leave_a_part_to_the_owner_until_a_workload_ends() {
+    fn borrowers_together_leave_a_part_to_the_owner_until_a_workload_ends() {
         let mut claims = Claims::default();
         assert_eq!(claim(&mut claims, 1, 1, ROOM, "first", 450), None);
         assert_eq!(claim(&mut claims, 2, 2, ROOM, "second", 450), None);
@@ -209,7 +209,7 @@ mod tests {
         let fits = [(1, 1), (2, 1), (3, 2)].map(|(contract, budget)| {
             let instance = Instance { allocation: AllocationId([contract; 16]), workload: "web".to_owned() };
             let budget = Some(StorageBudget::new(kernel::Key([budget; 16]), 100, 0));
-            let by = Claimant { instance, customer: NodeId([1; 32]), program: Digest::of(b""), storage: 0, budget };
+            let by = Claimant { instance, borrower: NodeId([1; 32]), program: Digest::of(b""), storage: 0, budget };
             let limits = FileLimits { least_allowance: 20, kept_share: 10 };
             claims.add(&by, &[(Digest::of(&[contract]), 60)].into(), ROOM, limits).is_ok()
         });

@@ -152,10 +152,10 @@ impl Library {
     }
 }
 
-/// Tells a customer how many bytes of a manifest are about to be fetched. Returns the terms for keeping them, if it has any.
-pub(crate) async fn ask_terms(customer: &dyn Source, manifest: Digest, missing: u64) -> Option<FolderTerms> {
+/// Tells a borrower how many bytes of a manifest are about to be fetched. Returns the terms for keeping them, if it has any.
+pub(crate) async fn ask_terms(borrower: &dyn Source, manifest: Digest, missing: u64) -> Option<FolderTerms> {
     let asking = async {
-        let mut stream = customer.open().await.ok()?;
+        let mut stream = borrower.open().await.ok()?;
         match ask(&mut stream, &LibraryRequest::Terms { manifest, missing }).await {
             Ok(LibraryAnswer::Terms(terms)) => Some(terms),
             Ok(_) | Err(_) => None,

@@ -218,8 +218,11 @@ impl Library {
                 let nodes = supernodes.into_iter().map(|(party, _)| party.node).collect();
                 return Some(Partner { name: partner.name, reached: Reached::By(nodes) });
             }
-            let link = managers.federation.interconnect().link(&domain)?;
-            Some(Partner { name: link.name().to_owned(), reached: Reached::ByHttp(Box::new(link.web()?.clone())) })
+            let relationship = managers.federation.interconnect().relationship(&domain)?;
+            Some(Partner {
+                name: relationship.name().to_owned(),
+                reached: Reached::ByHttp(Box::new(relationship.web()?.clone())),
+            })
         };
         let partner = self.0.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
         partner.ok_or_else(|| Refusal::new(Code::NotFound, "the domain is no longer a partner"))

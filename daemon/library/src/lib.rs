@@ -15,13 +15,13 @@
 //! | `import.rs` | stores an uploaded image as a revision |
 //! | `pin.rs` | finds the revisions that intents name |
 //! | `platforms.rs` | finds the architectures that can run an image |
-//! | `logins.rs` | passes registry logins from customers to providers |
-//! | `tags.rs` | tells providers the tags of their customers' images |
+//! | `logins.rs` | passes registry logins from borrowers to providers |
+//! | `tags.rs` | tells providers the tags of their borrowers' images |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
 //! | `folders.rs` | measures and removes the files of mounted folders, as the manager decides |
 //! | `transfers.rs` | follows how far providers have got with the files of this node's workloads |
 //! | `arriving.rs` | streams the files of an image while they are being copied |
-//! | `allowances.rs` | limits the files of customers |
+//! | `allowances.rs` | limits the files of borrowers |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
 
 mod allowances;
@@ -81,7 +81,7 @@ pub use self::{
     publish::{FolderContents, NewRevision, PublishedFile},
     registry::Login,
     serve::Reader,
-    workloads::{Customers, WorkloadLibrary},
+    workloads::{Borrowers, WorkloadLibrary},
 };
 use self::{allowances::size, blob_locks::BlobLocks};
 
@@ -209,7 +209,7 @@ impl Library {
         self.0.proven.lock().retain(|(_, digest)| blobs.contains(digest));
     }
 
-    /// Removes replaced files, and those of ended workloads of customers, early if the library is nearly full, before a blob of this size arrives.
+    /// Removes replaced files, and those of ended workloads of borrowers, early if the library is nearly full, before a blob of this size arrives.
     pub(crate) async fn make_room(&self, size: Option<u64>) {
         if self.0.store.lacks_room_for(size) {
             self.remove_unused(Store::make_room).await;

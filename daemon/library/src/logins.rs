@@ -15,14 +15,14 @@ use tokio::time::timeout;
 
 use super::{Library, client::ask, copy::Source};
 
-/// How long a pull waits for a customer, which may be offline.
+/// How long a pull waits for a borrower, which may be offline.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Library {
     /// Returns the grant for a replica of this node.
     pub(super) async fn grant(&self, on: Placement, workload: String) -> Result<RegistryGrant, Refusal> {
         let access = self.0.agent.read(move |managers, _| {
-            managers.orchestrator.registry_access(managers.vfabric.consumer().request_at(on, &workload)?, on)
+            managers.orchestrator.registry_access(managers.vfabric.borrower().request_at(on, &workload)?, on)
         });
         // After a restart, this node may not have claimed the replica yet.
         let (submission, bundle) = access.await.ok().flatten().ok_or(Code::Unavailable)?;
@@ -33,15 +33,15 @@ impl Library {
     }
 }
 
-/// Asks a customer for its grant.
-pub(super) async fn request(customer: &dyn Source) -> Result<RegistryGrant, Refusal> {
-    let exchange = async { ask(&mut customer.open().await?, &LibraryRequest::RegistryAccess).await };
+/// Asks a borrower for its grant.
+pub(super) async fn request(borrower: &dyn Source) -> Result<RegistryGrant, Refusal> {
+    let exchange = async { ask(&mut borrower.open().await?, &LibraryRequest::RegistryAccess).await };
     match timeout(GRANT_TIMEOUT, exchange).await.map_err(|_| Code::Timeout)? {
         Ok(LibraryAnswer::Grant(grant)) if grant.logins.iter().map(String::len).sum::<usize>() <= MAX_LOGINS => {
             Ok(grant)
         }
         Ok(_) => Err(Code::Malformed.into()),
-        // The customer has no library.
+        // The borrower has no library.
         Err(refusal) if refusal.code() == Code::NotFound => Ok(RegistryGrant::default()),
         Err(refusal) => Err(refusal),
     }

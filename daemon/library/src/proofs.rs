@@ -22,7 +22,7 @@ const BLOCKS_PER_TURN: usize = 8;
 /// Entries in each half of [`Holders`]: enough for dozens of the largest inputs.
 const MAX_HOLDERS: usize = 16_384;
 
-/// The customers that have lately sent a blob, or proved that they have it. They needn't do so again.
+/// The borrowers that have lately sent a blob, or proved that they have it. They needn't do so again.
 #[derive(Default)]
 pub(super) struct Holders {
     recent: BTreeSet<(Key, Digest)>,

@@ -329,7 +329,7 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
             return decision.unwrap_or_else(refused);
         }
         (Reader::Provider { contract, workload }, Some((item, digest))) => {
-            let deployment = managers.vfabric.consumer().deployment_at(Placement::Remote(*contract), workload);
+            let deployment = managers.vfabric.borrower().deployment_at(Placement::Remote(*contract), workload);
             let references = deployment.into_iter().flat_map(Deployment::library_references);
             let offer = managers.contract.contract(contract).map(|contract| contract.flavour);
             let manifests = references
@@ -367,7 +367,7 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
 
 /// Returns `None` unless the provider's workload uses this manifest, and it has a tag.
 fn decide_tag(managers: &Managers, contract: ContractId, workload: &str, manifest: Digest) -> Option<Decision> {
-    let deployment = managers.vfabric.consumer().deployment_at(Placement::Remote(contract), workload)?;
+    let deployment = managers.vfabric.borrower().deployment_at(Placement::Remote(contract), workload)?;
     let references = deployment.library_references();
     let reference = references.iter().find(|reference| reference.manifest() == Some(manifest))?;
     Some(Decision::Answer(LibraryAnswer::Tag(tags::own(managers, reference)?.to_string())))
@@ -381,14 +381,14 @@ fn decide_terms(
     manifest: Digest,
     missing: u64,
 ) -> Option<Decision> {
-    let consumer = managers.vfabric.consumer();
-    let references = consumer.deployment_at(Placement::Remote(contract), workload)?.library_references();
+    let borrower = managers.vfabric.borrower();
+    let references = borrower.deployment_at(Placement::Remote(contract), workload)?.library_references();
     let folder = references
         .into_iter()
         .filter_map(|reference| Folder::of(&reference))
         .find(|folder| folder.manifest == manifest)?;
     let offer = managers.contract.contract(&contract)?.flavour;
-    let request = consumer.request_at(Placement::Remote(contract), workload)?;
+    let request = borrower.request_at(Placement::Remote(contract), workload)?;
     let replica = (managers.orchestrator.intent_of(request)?, request);
     Some(Decision::Terms { folder, offer, replica, missing })
 }

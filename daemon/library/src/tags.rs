@@ -1,4 +1,4 @@
-//! The tags of library images, for people. A workload names such an image only by its digest, so its provider asks the customer.
+//! The tags of library images, for people. A workload names such an image only by its digest, so its provider asks the borrower.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,7 +14,7 @@ use super::{Library, client::ask, copy::Source};
 /// How long a tag may delay the start of a workload.
 const TAG_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The tags that customers have reported, by workload and manifest.
+/// The tags that borrowers have reported, by workload and manifest.
 pub(super) type Tags = Mutex<BTreeMap<(Instance, Digest), RevisionName>>;
 
 impl Library {
@@ -30,9 +30,9 @@ impl Library {
         Some(format!("{}/{}:{tag}@sha256:{digest}", rear_proto::library::REGISTRY, reference.item))
     }
 
-    /// Asks a customer for the tag of an image.
-    pub(super) async fn learn_tag(&self, customer: &dyn Source, instance: Instance, digest: Digest) {
-        let Ok(Some(tag)) = timeout(TAG_TIMEOUT, request(customer, digest)).await else { return };
+    /// Asks a borrower for the tag of an image.
+    pub(super) async fn learn_tag(&self, borrower: &dyn Source, instance: Instance, digest: Digest) {
+        let Ok(Some(tag)) = timeout(TAG_TIMEOUT, request(borrower, digest)).await else { return };
         self.0.tags.lock().insert((instance, digest), tag);
         let library = self.clone();
         let forget_ended = move |managers: &Managers, _| {
@@ -51,8 +51,8 @@ pub(super) fn own(managers: &Managers, reference: &Reference) -> Option<Revision
     managers.library.item(&reference.item)?.find(&reference.target).map(|(name, _)| name.clone())
 }
 
-async fn request(customer: &dyn Source, digest: Digest) -> Option<RevisionName> {
-    let mut stream = customer.open().await.ok()?;
+async fn request(borrower: &dyn Source, digest: Digest) -> Option<RevisionName> {
+    let mut stream = borrower.open().await.ok()?;
     match ask(&mut stream, &LibraryRequest::ImageTag(digest)).await {
         Ok(LibraryAnswer::Tag(tag)) => tag.parse().ok(),
         _ => None,

@@ -1,7 +1,7 @@
-//! Gets images and files for the workloads on this node from the libraries of their customers.
+//! Gets images and files for the workloads on this node from the libraries of their borrowers.
 //!
-//! Blobs of all customers are in one store, so that nothing is copied twice. But a digest is no permission: for a blob that is
-//! here already, the customer must prove that it has the blob, too.
+//! Blobs of all borrowers are in one store, so that nothing is copied twice. But a digest is no permission: for a blob that is
+//! here already, the borrower must prove that it has the blob, too.
 
 mod mounting;
 
@@ -45,13 +45,13 @@ use super::{
 /// The layers or archives that a workload gets at once. Each is hashed on one core, and starts with a single stream.
 const BLOBS_AT_ONCE: usize = 3;
 
-/// The libraries of the customers whose workloads run here.
+/// The libraries of the borrowers whose workloads run here.
 #[async_trait::async_trait]
-pub trait Customers: Send + Sync {
-    /// Opens a stream to the library of a workload's customer.
+pub trait Borrowers: Send + Sync {
+    /// Opens a stream to the library of a workload's borrower.
     ///
     /// # Errors
-    /// If the customer can't be reached, or has no library.
+    /// If the borrower can't be reached, or has no library.
     async fn open_library(&self, contract: ContractId, workload: &str) -> Result<Box<dyn Stream>, Refusal>;
 }
 
@@ -61,7 +61,7 @@ pub struct WorkloadLibrary(Arc<SetOnce<Parts>>);
 
 struct Parts {
     library: Library,
-    customers: Box<dyn Customers>,
+    borrowers: Box<dyn Borrowers>,
     copies: Mutex<Copies>,
     holders: Mutex<Holders>,
     limits: FileLimits,
@@ -73,12 +73,12 @@ struct Parts {
 /// The blobs of the copies under way, by workload and reference.
 type Copies = BTreeMap<(String, String), Weak<Vec<Blob>>>;
 
-/// The customer of a workload.
-struct Customer<'a> {
-    customers: &'a dyn Customers,
+/// The borrower of a workload.
+struct BorrowerChannel<'a> {
+    borrowers: &'a dyn Borrowers,
     contract: ContractId,
     claimant: Claimant,
-    /// The same for all its contracts; `None` if it can't be told from the other customers of a relay.
+    /// The same for all its contracts; `None` if it can't be told from the other borrowers of a relay.
     id: Option<Key>,
     lodger: Lodger,
     /// Leaves most of the contract's streams for other requests.
@@ -88,7 +88,7 @@ struct Customer<'a> {
 /// A revision that a workload needs, with its manifest for this machine.
 struct Revision<'a> {
     /// `None` for this node's own workloads.
-    customer: Option<Customer<'a>>,
+    borrower: Option<BorrowerChannel<'a>>,
     item: ItemName,
     digest: Digest,
     manifest: Manifest,
@@ -106,9 +106,9 @@ impl Revision<'_> {
 }
 
 #[async_trait::async_trait]
-impl Source for Customer<'_> {
+impl Source for BorrowerChannel<'_> {
     async fn open(&self) -> Result<Box<dyn Stream>, Refusal> {
-        self.customers.open_library(self.contract, &self.claimant.instance.workload).await
+        self.borrowers.open_library(self.contract, &self.claimant.instance.workload).await
     }
 
     async fn turn(&self) -> Option<SemaphorePermit<'_>> {
@@ -121,15 +121,15 @@ impl WorkloadLibrary {
     pub fn connect(
         &self,
         library: Library,
-        customers: impl Customers + 'static,
+        borrowers: impl Borrowers + 'static,
         limits: FileLimits,
         data_sets: BTreeMap<String, PathBuf>,
     ) {
-        let customers = Box::new(customers);
+        let borrowers = Box::new(borrowers);
         let claims = tokio::sync::Mutex::default();
         let _ = self.0.set(Parts {
             library,
-            customers,
+            borrowers,
             copies: Mutex::default(),
             holders: Mutex::default(),
             limits,
@@ -190,11 +190,11 @@ impl driver::library::Library for WorkloadLibrary {
         let mut access = RegistryAccess::default();
         let Some(instance) = Instance::parse(id) else { return access };
         let parts = self.0.wait().await;
-        let grant = match parts.customer(instance.clone()).await {
+        let grant = match parts.borrower(instance.clone()).await {
             Ok(None) => parts.library.grant(Placement::Local(instance.allocation), instance.workload).await,
-            Ok(Some(customer)) => {
-                access.customer = Some(customer.claimant.customer);
-                logins::request(&customer).await
+            Ok(Some(borrower)) => {
+                access.borrower = Some(borrower.claimant.borrower);
+                logins::request(&borrower).await
             }
             Err(refusal) => Err(refusal),
         };
@@ -213,7 +213,7 @@ impl driver::library::Library for WorkloadLibrary {
     }
 }
 
-/// Leaves out the parts of a job's input that its customer sends to single tasks.
+/// Leaves out the parts of a job's input that its borrower sends to single tasks.
 fn without_scattered(item: &ItemName, mut manifest: Manifest) -> Manifest {
     if item.as_ref() == JOB_INPUT {
         manifest
@@ -224,26 +224,26 @@ fn without_scattered(item: &ItemName, mut manifest: Manifest) -> Manifest {
 }
 
 impl Parts {
-    /// Returns the customer of an instance; `None` for this node's own.
-    async fn customer(&self, instance: Instance) -> Result<Option<Customer<'_>>, Refusal> {
+    /// Returns the borrower of an instance; `None` for this node's own.
+    async fn borrower(&self, instance: Instance) -> Result<Option<BorrowerChannel<'_>>, Refusal> {
         let sold = self.library.0.agent.read(move |managers, _| {
-            let (contract, (customer, partition)) = managers
+            let (contract, (borrower, partition)) = managers
                 .vfabric
                 .provider()
                 .contract_of(&instance)
-                .zip(managers.vfabric.provider().customer_of(&instance))?;
+                .zip(managers.vfabric.provider().borrower_of(&instance))?;
             let deployment = managers.vfabric.provider().deployment_of(&instance);
             let program =
                 Digest::of(&serde_json::to_vec(&deployment.map(|deployment| &deployment.program)).unwrap_or_default());
             let budget = managers.vfabric.provider().budget_of(&instance);
             let share = managers.rear.allocation(&instance.allocation).and_then(|allocation| allocation.share());
-            let lodger = share.map_or(Lodger::Node(customer), |share| Lodger::Partner(share.partner));
-            let claimant = Claimant { instance, customer, program, budget, storage: partition.storage.to_units() };
-            Some((contract, claimant, managers.contract.end_customer(&contract), lodger))
+            let lodger = share.map_or(Lodger::Node(borrower), |share| Lodger::Partner(share.partner));
+            let claimant = Claimant { instance, borrower, program, budget, storage: partition.storage.to_units() };
+            Some((contract, claimant, managers.contract.end_borrower(&contract), lodger))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        Ok(sold.map(|(contract, claimant, id, lodger)| Customer {
-            customers: &*self.customers,
+        Ok(sold.map(|(contract, claimant, id, lodger)| BorrowerChannel {
+            borrowers: &*self.borrowers,
             contract,
             claimant,
             id,
@@ -260,11 +260,11 @@ impl Parts {
             reference.manifest().ok_or_else(|| Refusal::new(Code::Malformed, "the reference has no digest"))?;
         let item = &reference.item;
         let instance = Instance::parse(id).ok_or(Code::Malformed)?;
-        let customer = self.customer(instance.clone()).await?;
+        let borrower = self.borrower(instance.clone()).await?;
 
-        let manifest = self.manifest(customer.as_ref(), item, digest).await?;
-        if let (Some(customer), Kind::Image | Kind::Index) = (&customer, &manifest.kind) {
-            self.library.learn_tag(customer, instance, digest).await;
+        let manifest = self.manifest(borrower.as_ref(), item, digest).await?;
+        if let (Some(borrower), Kind::Image | Kind::Index) = (&borrower, &manifest.kind) {
+            self.library.learn_tag(borrower, instance, digest).await;
         }
         let (digest, manifest) = if manifest.kind == Kind::Index {
             let own = daemon_files::measure::architecture();
@@ -276,17 +276,17 @@ impl Parts {
                 )
             };
             let digest = fitting.ok_or_else(text)?.digest;
-            (digest, self.manifest(customer.as_ref(), item, digest).await?)
+            (digest, self.manifest(borrower.as_ref(), item, digest).await?)
         } else {
             (digest, manifest)
         };
         let blobs =
             Arc::new(manifest.blobs().into_iter().map(|(digest, size)| Blob { digest, size }).collect::<Vec<_>>());
         self.show_progress(key, &blobs);
-        Ok(Revision { customer, item: reference.item, digest, manifest, blobs })
+        Ok(Revision { borrower, item: reference.item, digest, manifest, blobs })
     }
 
-    /// Makes sure that all blobs of a revision are here, and that the workload's customer has them.
+    /// Makes sure that all blobs of a revision are here, and that the workload's borrower has them.
     async fn bring(&self, revision: &Revision<'_>) -> Result<(), Refusal> {
         let blobs = stream::iter(revision.blobs.to_vec()).map(Ok);
         blobs.try_for_each_concurrent(BLOBS_AT_ONCE, |blob| self.bring_blob(revision, blob)).await
@@ -294,9 +294,9 @@ impl Parts {
 
     async fn bring_blob(&self, revision: &Revision<'_>, blob: Blob) -> Result<(), Refusal> {
         self.library.check_blob(blob.digest).await;
-        match &revision.customer {
+        match &revision.borrower {
             None => self.library.bring(&revision.item, blob).await,
-            Some(customer) => self.receive(customer, &revision.item, blob).await,
+            Some(borrower) => self.receive(borrower, &revision.item, blob).await,
         }
     }
 
@@ -307,23 +307,23 @@ impl Parts {
         copies.insert(key, Arc::downgrade(blobs));
     }
 
-    /// Returns a manifest. A customer sends it each time, and must have room for it and its blobs.
+    /// Returns a manifest. A borrower sends it each time, and must have room for it and its blobs.
     async fn manifest(
         &self,
-        customer: Option<&Customer<'_>>,
+        borrower: Option<&BorrowerChannel<'_>>,
         item: &ItemName,
         digest: Digest,
     ) -> Result<Manifest, Refusal> {
-        let Some(customer) = customer else {
+        let Some(borrower) = borrower else {
             return Ok(without_scattered(item, self.library.manifest_of(item, digest).await?));
         };
-        let bytes = fetch_manifest(customer, item, digest).await?;
+        let bytes = fetch_manifest(borrower, item, digest).await?;
         let manifest = without_scattered(item, parse(&bytes)?);
         // Of an index, only one manifest follows.
         let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
         let mut wanted: Blobs = blobs.iter().map(|(digest, size)| (*digest, *size)).collect();
         wanted.insert((digest, bytes.len() as u64));
-        self.claim(&customer.claimant, wanted, (digest, manifest.unpacked_size())).await?;
+        self.claim(&borrower.claimant, wanted, (digest, manifest.unpacked_size())).await?;
         self.library.make_room(Some(bytes.len() as u64)).await;
         // A cleaning that has begun before knows nothing of this manifest; later ones keep its blobs.
         let _cleaning = self.library.0.cleaning.lock().await;
@@ -346,7 +346,7 @@ impl Parts {
         let store = self.library.store();
         let digests: BTreeSet<Digest> = wanted.iter().map(|(digest, _)| *digest).collect();
         let known = self.library.0.agent.read(move |managers, _| {
-            let hosted = managers.vfabric.provider().customers_instances().map(|(_, instance)| instance).collect();
+            let hosted = managers.vfabric.provider().borrowers_instances().map(|(_, instance)| instance).collect();
             (hosted, managers.library.blobs().filter(|digest| digests.contains(digest)).collect::<BTreeSet<_>>())
         });
         let (hosted, own) = known.await.map_err(|_| Refusal::from(Code::Unavailable))?;
@@ -374,12 +374,12 @@ impl Parts {
         claims.add(by, &wanted, store.room_with(&digests), self.limits)
     }
 
-    /// Copies a blob from a customer. If it was here before, checks that the customer has it.
-    async fn receive(&self, customer: &Customer<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
-        let holder = customer.id.map(|id| (id, blob.digest));
-        let was_here = self.library.copy_blob(customer, item, blob).await?;
+    /// Copies a blob from a borrower. If it was here before, checks that the borrower has it.
+    async fn receive(&self, borrower: &BorrowerChannel<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
+        let holder = borrower.id.map(|id| (id, blob.digest));
+        let was_here = self.library.copy_blob(borrower, item, blob).await?;
         let needs_proof = was_here && !holder.is_some_and(|holder| self.holders.lock().contains(&holder));
-        if needs_proof && !self.library.has_blob(customer, item, blob).await? {
+        if needs_proof && !self.library.has_blob(borrower, item, blob).await? {
             return Err(Refusal::new(
                 Code::NotFound,
                 "the borrower's library doesn't have a file that the workload needs",

@@ -1,4 +1,4 @@
-//! Metrics of this machine's GPUs. None names a customer.
+//! Metrics of this machine's GPUs. None names a borrower.
 
 use daemon_schema::Gpu;
 use prometheus_client::registry::Registry;

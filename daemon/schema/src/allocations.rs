@@ -33,8 +33,9 @@ pub struct Allocation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptAllocation {
-    /// The customer to whom the data belongs; `null` for this node's own intents, or if the customer is unknown.
-    pub customer: Option<NodeId>,
+    /// The borrower to whom the data belongs; `null` for this node's own intents, or if the borrower is unknown.
+    #[serde(rename = "customer")]
+    pub borrower: Option<NodeId>,
     /// The workloads that have written the data.
     pub workloads: Vec<String>,
     /// The data's size; `null` if it is unknown.

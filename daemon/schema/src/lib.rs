@@ -11,7 +11,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `amounts.rs` | amounts of resources, and prices |
-//! | `status.rs`, `peers.rs`, `members.rs`, `overview.rs` | this node, connected nodes, nodes of its domain, and its customers |
+//! | `status.rs`, `peers.rs`, `members.rs`, `overview.rs` | this node, connected nodes, nodes of its domain, and its borrowers |
 //! | `flavours.rs`, `discover.rs`, `machines.rs` | own and foreign offers; search results; usable machines |
 //! | `deals.rs`, `reservations.rs`, `contracts.rs`, `allocations.rs`, `routers.rs`, `ratings.rs` | agreements and their resources |
 //! | `intents.rs`, `explain.rs`, `logs.rs` | users' workloads, the reasons for their state, and their output |

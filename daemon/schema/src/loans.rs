@@ -150,9 +150,9 @@ pub struct LoanEnded {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BorrowBody {
-    /// The lender's invitation.
+    /// The provider's invitation.
     pub token: String,
-    /// Your name for the lender. Defaults to its current name if it is already a partner, or else to the name in the
+    /// Your name for the provider. Defaults to its current name if it is already a partner, or else to the name in the
     /// invitation.
     pub name: Option<String>,
 }
@@ -186,20 +186,20 @@ pub struct InvitationReply {
 pub struct LoanStatus {
     /// `lent` or `borrowed`.
     pub direction: LoanDirection,
-    /// Your name for the borrower or lender.
+    /// Your name for the borrower or provider.
     pub partner: String,
     /// The zone that contains the lent machines.
     pub zone: String,
     /// The name of the machine, if this domain has lent it with `tombolo lend`.
     pub machine: Option<String>,
     /// `active`, `invited`, `pending` (the borrower is a partner, but hasn't accepted the loan yet), `paused` (by the
-    /// lender, or because the time is outside the lending hours), `offline` (the partner isn't connected) or
+    /// provider, or because the time is outside the lending hours), `offline` (the partner isn't connected) or
     /// `suspended`.
     pub state: LoanState,
     /// The maximum resources that the borrower may use.
     pub limit: Limits,
     /// The resources that count towards the limit. These are the resources that the borrower's contracts reserve. If
-    /// the borrower occupies more disk space than it has reserved, the lender's node reports the occupied space, while
+    /// the borrower occupies more disk space than it has reserved, the provider's node reports the occupied space, while
     /// the borrower's node still reports the reserved amount.
     pub used: Amounts,
     /// The disk space that the borrower's data and images actually use, in bytes. Only reported if this node runs on

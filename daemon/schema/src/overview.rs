@@ -1,4 +1,4 @@
-//! `GET /v1/map`, `/v1/hosted` and `/v1/virtual-nodes`: the surroundings of this node, and its customers.
+//! `GET /v1/map`, `/v1/hosted` and `/v1/virtual-nodes`: the surroundings of this node, and its borrowers.
 
 use kernel::{ContractId, IntentId, NodeId, Time};
 use schemars::JsonSchema;
@@ -59,7 +59,8 @@ pub struct HostedWorkload {
     /// The workload's contract.
     pub contract: ContractId,
     /// The node that has bought the capacity.
-    pub customer: NodeId,
+    #[serde(rename = "customer")]
+    pub borrower: NodeId,
     /// The workload's status: `Starting`, `Running`, `Succeeded`, `Failed`, `BackingOff` or `Stopped`.
     pub status: Option<String>,
     /// Why the workload has failed.

@@ -12,8 +12,9 @@ pub struct Router {
     pub contract: ContractId,
     /// If this node resells the capacity, the contract that it bought and forwards the traffic to.
     pub backed_by: Option<ContractId>,
-    /// The next node on the way to the consumer, or `here` if this node is the consumer.
-    pub towards_consumer: String,
+    /// The next node on the way to the borrower, or `here` if this node is the borrower.
+    #[serde(rename = "towardsConsumer")]
+    pub towards_borrower: String,
     /// The next node on the way to the provider, or `here` if this node is the provider.
     pub towards_provider: String,
     /// Number of open streams.
@@ -23,6 +24,6 @@ pub struct Router {
     pub max_streams: Option<u32>,
     /// Bytes towards the provider.
     pub bytes_up: u64,
-    /// Bytes towards the consumer.
+    /// Bytes towards the borrower.
     pub bytes_down: u64,
 }

@@ -72,7 +72,7 @@ rows! {
         "kind" => Some(&row.kind);
     IntroducedDomain, |row| "federationId/via" => ("{}/{}", row.federation_id, row.via),
         short: Some(row.domain.clone());
-    Lending, |row| "customer" => ("{}", row.customer);
+    Lending, |row| "customer" => ("{}", row.borrower);
     LibrarySubscription, |row| "id" => ("{}", row.id);
     ListedPartner, |row| "name" => ("{}", row.partner.name), short: row.partner.domain.clone(),
         "state" => Some(row.partner.state.name());

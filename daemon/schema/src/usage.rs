@@ -87,22 +87,23 @@ pub struct NodePoint {
     pub borrowed: Capacity,
 }
 
-/// The capacity that one customer has held on this node in the last 30 days, whether paid or free.
+/// The capacity that one borrower has held on this node in the last 30 days, whether paid or free.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Lending {
-    /// The customer's partner name or node name. If neither is known, this is its node id.
-    pub customer: String,
-    /// Number of the customer's contracts that were in use during that time.
+    /// The borrower's partner name or node name. If neither is known, this is its node id.
+    #[serde(rename = "customer")]
+    pub borrower: String,
+    /// Number of the borrower's contracts that were in use during that time.
     pub contracts: usize,
-    /// Number of the customer's contracts that are still in use.
+    /// Number of the borrower's contracts that are still in use.
     pub in_force: usize,
     /// The start of the period covered, in milliseconds since 1970.
     pub since: Time,
-    /// The CPU that the customer has held, in core-seconds.
+    /// The CPU that the borrower has held, in core-seconds.
     pub core_seconds: u64,
-    /// The memory that the customer has held, in GiB-seconds.
+    /// The memory that the borrower has held, in GiB-seconds.
     pub gib_seconds: u64,
-    /// The GPUs that the customer has held, in GPU-seconds.
+    /// The GPUs that the borrower has held, in GPU-seconds.
     pub gpu_seconds: u64,
 }

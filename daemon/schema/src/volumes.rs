@@ -100,7 +100,8 @@ pub struct HostedVolume {
     /// The allocation that the volume belongs to.
     pub allocation: AllocationId,
     /// The name of the volume's owner; `null` for this node's own volumes, or if the owner is unknown.
-    pub customer: Option<String>,
+    #[serde(rename = "customer")]
+    pub borrower: Option<String>,
     /// The workload that the volume belongs to.
     pub workload: String,
     /// The volume's name within its workload.

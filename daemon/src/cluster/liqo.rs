@@ -82,7 +82,7 @@ impl Seller {
 
 /// Returns the contracts that have not ended with their flavours, still without their machines.
 fn sold(managers: &Managers) -> Vec<(FlavourId, Sale)> {
-    let in_use: BTreeSet<_> = managers.vfabric.provider().customers_instances().map(|(contract, _)| contract).collect();
+    let in_use: BTreeSet<_> = managers.vfabric.provider().borrowers_instances().map(|(contract, _)| contract).collect();
     let sale = |allocation: &Allocation| {
         let Role::Node { flavour, .. } = allocation.role else { return None };
         let contract =

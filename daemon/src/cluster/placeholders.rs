@@ -54,7 +54,7 @@ impl Places {
     /// Checks that a pod may run: those of other domains only if the cluster isolates them.
     ///
     /// # Errors
-    /// A sentence for the customer.
+    /// A sentence for the borrower.
     pub(crate) async fn check_isolation(&self, abroad: bool) -> Result<(), String> {
         let mut is_isolated = self.is_isolated.clone();
         if !abroad || is_isolated.wait_for(Option::is_some).await.is_ok_and(|known| *known == Some(true)) {

@@ -70,11 +70,11 @@ pub(crate) fn limits(workload: &Deployment, within: Resources) -> driver::spec::
     }
 }
 
-/// Returns the pod for an instance, without its bundle; `abroad` if the customer belongs to another domain, whose images
+/// Returns the pod for an instance, without its bundle; `abroad` if the borrower belongs to another domain, whose images
 /// come only from the policy's registries: others may be services of this node's network.
 ///
 /// # Errors
-/// A sentence for the customer, if the workload asks for something that containers don't get.
+/// A sentence for the borrower, if the workload asks for something that containers don't get.
 pub(crate) fn pod(
     instance: &Instance,
     workload: Deployment,
@@ -154,13 +154,13 @@ fn is_host_name(entry: &str) -> bool {
 /// Checks the reference of an image and, for another domain, its registry.
 ///
 /// # Errors
-/// A sentence for the customer.
+/// A sentence for the borrower.
 fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String> {
     let is_plain = image.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
     if !is_plain || image.contains("..") || image.starts_with(['/', '.', '-']) || names_transport(image) {
         return Err("invalid image reference: use [REGISTRY/]NAME[:TAG][@DIGEST]".to_owned());
     }
-    // The library checks that the customer has it.
+    // The library checks that the borrower has it.
     if Reference::is_one(image) {
         let reference: Reference = image.parse().map_err(|refusal: Refusal| refusal.text())?;
         let missing = || format!("{image} needs a digest: add it to the reference, as in NAME@sha256:DIGEST");

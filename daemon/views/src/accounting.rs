@@ -101,26 +101,26 @@ impl Report {
     }
 }
 
-/// Returns the capacity that each customer has had in the last 30 days, largest first.
+/// Returns the capacity that each borrower has had in the last 30 days, largest first.
 pub fn lending(managers: &Managers, now: Time) -> Vec<Lending> {
     let name_of = distinct_names(managers);
-    let customer_of = |account: Account| {
+    let borrower_of = |account: Account| {
         let node = if account.direction == Direction::Lent { account.peer } else { account.member };
         node.map(&name_of)
     };
     let days = Day(Day::of(now).0.saturating_sub(LENDING_DAYS - 1))..Day::ALL.end;
-    let mut customers = BTreeMap::<String, (Sum, usize)>::new();
+    let mut borrowers = BTreeMap::<String, (Sum, usize)>::new();
     for (_, account, sum) in managers.contract.usage().sums(now, days) {
-        if let Some(customer) = customer_of(account) {
-            customers.entry(customer).or_default().0 += sum;
+        if let Some(borrower) = borrower_of(account) {
+            borrowers.entry(borrower).or_default().0 += sum;
         }
     }
-    for customer in managers.contract.usage().accounts_in_use().filter_map(customer_of) {
-        customers.entry(customer).or_default().1 += 1;
+    for borrower in managers.contract.usage().accounts_in_use().filter_map(borrower_of) {
+        borrowers.entry(borrower).or_default().1 += 1;
     }
     let seconds = |sum: u128, unit: u128| u64::try_from(sum / unit / 1000).unwrap_or(u64::MAX);
-    let rows = customers.into_iter().map(|(customer, (sum, in_force))| Lending {
-        customer,
+    let rows = borrowers.into_iter().map(|(borrower, (sum, in_force))| Lending {
+        borrower,
         contracts: sum.ended.saturating_add(in_force),
         in_force,
         since: sum.since.min(now),

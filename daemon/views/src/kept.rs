@@ -44,16 +44,16 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
     all.into_iter().flatten().chain(managers.rear.excesses().map(excess))
 }
 
-/// Names the workloads of an allocation, and their customer.
+/// Names the workloads of an allocation, and their borrower.
 fn described(managers: &Managers, now: Time, allocation: &Allocation) -> String {
     let workloads = managers.vfabric.provider().kept_on(allocation.id).collect::<Vec<_>>().join(", ");
-    match customer(managers, now, allocation) {
-        Some(customer) => format!("workload {workloads} of {customer}"),
+    match borrower(managers, now, allocation) {
+        Some(borrower) => format!("workload {workloads} of {borrower}"),
         None => format!("workload {workloads}"),
     }
 }
 
-pub(crate) fn customer(managers: &Managers, now: Time, allocation: &Allocation) -> Option<String> {
+pub(crate) fn borrower(managers: &Managers, now: Time, allocation: &Allocation) -> Option<String> {
     match allocation.share() {
         Some(share) => partner_names(managers, now).remove(&share.partner),
         None => allocation.role.buyer().and_then(|buyer| Names::new(managers, now).of(&buyer)),

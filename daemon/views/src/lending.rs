@@ -1,4 +1,4 @@
-//! The state of this machine as a lender.
+//! The state of this machine as a provider.
 
 use agent::Managers;
 use daemon_schema::{Amounts, Guest, LendingStatus};

@@ -27,7 +27,7 @@ pub fn table(managers: &Managers, now: Time) -> Vec<LoanStatus> {
     let partners: Partners = managers.federation.partners(now).map(|partner| (partner.name.clone(), partner)).collect();
     let mut rows = lent(managers, now, own.node, &partners);
     rows.sort_by(|a, b| a.partner.cmp(&b.partner));
-    rows.extend(partners.values().flat_map(|lender| borrowed(managers, now, lender)));
+    rows.extend(partners.values().flat_map(|provider| borrowed(managers, now, provider)));
     rows
 }
 
@@ -91,16 +91,20 @@ fn lent(managers: &Managers, now: Time, me: NodeId, partners: &Partners) -> Vec<
     rows
 }
 
-fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanStatus> {
-    let link = managers.federation.interconnect().link(&lender.domain.key);
-    let Some(link) = link.filter(|link| link.federation(Role::Consumer) != Phase::Planned) else { return Vec::new() };
-    let is_lender = |node: NodeId| lender.supernodes.iter().any(|(party, _)| party.node == node);
+fn borrowed(managers: &Managers, now: Time, provider: &PartnerView) -> Vec<LoanStatus> {
+    let relationship = managers.federation.interconnect().relationship(&provider.domain.key);
+    let Some(relationship) =
+        relationship.filter(|relationship| relationship.federation(Role::Borrower) != Phase::Planned)
+    else {
+        return Vec::new();
+    };
+    let is_provider = |node: NodeId| provider.supernodes.iter().any(|(party, _)| party.node == node);
     let bought =
         managers.contract.contracts().filter(|contract| contract.state.is_live() && contract.role == Side::Consumer);
-    let bought: Vec<_> = bought.filter(|contract| is_lender(contract.seller)).collect();
+    let bought: Vec<_> = bought.filter(|contract| is_provider(contract.seller)).collect();
     let offers = managers.discovery.candidates(now).map(|candidate| candidate.flavour);
-    let offers: Vec<_> = offers.filter(|offer| is_lender(offer.provider.node)).collect();
-    let granted = link.offered().filter_map(|(zone, _)| Some((zone, link.granted(zone)?)));
+    let offers: Vec<_> = offers.filter(|offer| is_provider(offer.provider.node)).collect();
+    let granted = relationship.offered().filter_map(|(zone, _)| Some((zone, relationship.granted(zone)?)));
     let rows = granted.enumerate().map(|(number, (zone, grant))| {
         // Only the offer says which zone a contract is in. Once that has expired, the contract counts for the first one.
         let is_inside = |seller: NodeId, offer| {
@@ -111,10 +115,10 @@ fn borrowed(managers: &Managers, now: Time, lender: &PartnerView) -> Vec<LoanSta
         let closed = pause(inside.clone());
         LoanStatus {
             direction: LoanDirection::Borrowed,
-            partner: lender.name.clone(),
+            partner: provider.name.clone(),
             zone: zone.to_string(),
             machine: None,
-            state: state(Some(lender), lender.grants_access != Some(false), closed),
+            state: state(Some(provider), provider.grants_access != Some(false), closed),
             limit: limits(&grant.quota.limit),
             used: Amounts(
                 contracts.fold(Resources::default(), |sum, contract| sum.saturating_add(&contract.partition)),

@@ -15,15 +15,15 @@ pub fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         .filter(|partner| federation.own_domain().role() == Role::Supernode && partner.ban_reason.is_none());
     let of_partners = partners.filter_map(move |partner| {
         let name = partner.name;
-        let link = federation.interconnect().link(&partner.domain.key);
+        let relationship = federation.interconnect().relationship(&partner.domain.key);
         let forget = format!("or run `tombolo partner remove {name}` if you no longer need this partner");
-        let (change, remedy) = if link.is_some_and(|link| link.has_left()) {
+        let (change, remedy) = if relationship.is_some_and(|relationship| relationship.has_left()) {
             ("ended the partnership", format!("ask {name} for a new invitation, {forget}"))
         } else if partner.grants_access == Some(false) {
             ("suspended your access", format!("ask {name} to run `tombolo partner resume`"))
-        } else if !link?.has_ended_loan() {
+        } else if !relationship?.has_ended_loan() {
             return None;
-        } else if link?.shared().next().is_none() {
+        } else if relationship?.shared().next().is_none() {
             (
                 "ended the loan",
                 format!("ask {name} to run `tombolo lend` again, {forget} or the data that it stores for you"),

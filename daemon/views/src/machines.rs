@@ -12,7 +12,7 @@ use orchestrator::{
 };
 use rear_proto::{Kind, folders::DATA_SET, lending::NoticeCause};
 
-use crate::survey::{self, Seller, Terms};
+use crate::survey::{self, ProviderId, Terms};
 
 /// Returns the machines of this domain, whose name is `own_lab`, and then those of the others by their names.
 pub fn table(managers: &Managers, now: Time, reported: &[Terms], own_lab: &str) -> Vec<Machine> {
@@ -22,11 +22,11 @@ pub fn table(managers: &Managers, now: Time, reported: &[Terms], own_lab: &str) 
         rows.extend(of_provider(&Provider { name, ..this_node }, own_lab));
     }
     let laptops = managers.federation.rosters().member_users();
-    for (seller, provider) in survey::others(managers, now, reported) {
-        let is_expected = match seller {
-            Seller::Domain(_) => !provider.limits.is_empty(),
+    for (provider_id, provider) in survey::others(managers, now, reported) {
+        let is_expected = match provider_id {
+            ProviderId::Domain(_) => !provider.limits.is_empty(),
             // A member without offers may have none to make. If it is offline, only its user shows that.
-            Seller::Member(node) => provider.access == Access::Offline && !laptops.contains_key(&node),
+            ProviderId::Member(node) => provider.access == Access::Offline && !laptops.contains_key(&node),
         };
         if is_expected || !provider.offers.is_empty() {
             rows.extend(of_provider(&provider, own_lab));

@@ -3,7 +3,7 @@
 use agent::Managers;
 use daemon_schema::{EnumValue, Federator, ListedPartner, Partner, Partnership, Registrations, Supernode};
 use federation::{
-    interconnect::{PartnerLink, Phase, Role as Direction},
+    interconnect::{Phase, Relationship, Role as Direction},
     messages::PartnerView,
 };
 use kernel::{DomainKey, Time};
@@ -17,15 +17,15 @@ pub fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
     let interconnect = managers.federation.interconnect();
     let known: Vec<_> = managers.federation.partners(now).collect();
     let is_known = |domain: &DomainKey| known.iter().any(|view| view.domain.key == *domain);
-    let planned = interconnect.links().filter(|(domain, _)| !is_known(domain));
-    let planned = planned.map(|(domain, link)| planned_partner(managers, domain, link));
-    let known = known.iter().map(|view| partner(view, interconnect.link(&view.domain.key), role, now));
+    let planned = interconnect.relationships().filter(|(domain, _)| !is_known(domain));
+    let planned = planned.map(|(domain, relationship)| planned_partner(managers, domain, relationship));
+    let known = known.iter().map(|view| partner(view, interconnect.relationship(&view.domain.key), role, now));
     let listed = |partner: Partner| {
         let failed_notifications = managers.federation.zones().failed_notifications(&partner.key);
         ListedPartner {
             failed_notifications,
             trouble: (managers.federation.zones().trouble(&partner.key).map(str::to_owned))
-                .or_else(|| certificate_end(interconnect.link(&partner.key)?, now))
+                .or_else(|| certificate_end(interconnect.relationship(&partner.key)?, now))
                 // Anybody can cause this one, so it hides no other.
                 .or_else(|| managers.federation.zones().refused_caller(now, &partner.key).map(str::to_owned)),
             former_pool: managers.federation.former_pool(&partner.key),
@@ -37,7 +37,7 @@ pub fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
 
 /// Returns one partner.
 pub fn one(managers: &Managers, now: Time, view: &PartnerView) -> Partner {
-    partner(view, managers.federation.interconnect().link(&view.domain.key), role(managers, now), now)
+    partner(view, managers.federation.interconnect().relationship(&view.domain.key), role(managers, now), now)
 }
 
 /// Returns a remedy for each partner whose offers this domain can't use now. Only supernodes know the reasons.
@@ -66,8 +66,8 @@ fn remedy(partner: &PartnerView, versions: &OtherVersions) -> Option<String> {
 }
 
 /// Returns the warning that the certificate of a partner that uses HTTP ends soon, or has ended.
-fn certificate_end(link: &PartnerLink, now: Time) -> Option<String> {
-    let end = link.web()?.near_end(now)?;
+fn certificate_end(relationship: &Relationship, now: Time) -> Option<String> {
+    let end = relationship.web()?.near_end(now)?;
     let when = match now.until(end).as_secs() / 86_400 {
         _ if end < now => "has expired".to_owned(),
         days @ 2.. => format!("expires in {days} days"),
@@ -83,18 +83,18 @@ fn role(managers: &Managers, now: Time) -> Option<Role> {
 }
 
 /// Returns a partner that was only planned, or that uses HTTP.
-fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) -> Partner {
-    let state = match (managers.federation.partner_requests().turned_down(domain), link.dial()) {
+fn planned_partner(managers: &Managers, domain: &DomainKey, relationship: &Relationship) -> Partner {
+    let state = match (managers.federation.partner_requests().turned_down(domain), relationship.dial()) {
         (Some(_), _) => Partnership::Rejected,
         (None, Some(dial)) if dial.secret == [0; 16] => Partnership::Requested,
         (None, _) => Partnership::Planned,
     };
-    let registered = |role| link.federation(role) == Phase::Registered;
-    let uses = registered(Direction::Consumer);
+    let registered = |role| relationship.federation(role) == Phase::Registered;
+    let uses = registered(Direction::Borrower);
     let used_by = registered(Direction::Provider);
-    let is_active = link.web().is_some() && (uses || used_by);
+    let is_active = relationship.web().is_some() && (uses || used_by);
     Partner {
-        name: link.name().to_owned(),
+        name: relationship.name().to_owned(),
         domain: None,
         key: *domain,
         state: if is_active { Partnership::Active } else { state },
@@ -104,14 +104,15 @@ fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) 
         used_by,
         barred: None,
         supernodes: Vec::new(),
-        dealings: dealings(Some(link)),
+        dealings: dealings(Some(relationship)),
     }
 }
 
 /// Returns a partner that has connected to this domain.
-fn partner(view: &PartnerView, link: Option<&PartnerLink>, here: Option<Role>, now: Time) -> Partner {
-    let dealings = dealings(link);
-    let has_deregistered = link.is_some_and(|link| link.federation(Direction::Consumer) == Phase::Planned);
+fn partner(view: &PartnerView, relationship: Option<&Relationship>, here: Option<Role>, now: Time) -> Partner {
+    let dealings = dealings(relationship);
+    let has_deregistered =
+        relationship.is_some_and(|relationship| relationship.federation(Direction::Borrower) == Phase::Planned);
     let supernodes = view.supernodes.iter().map(|(party, connected)| Supernode {
         node: party.node,
         addresses: party.addresses.clone(),
@@ -134,16 +135,18 @@ fn partner(view: &PartnerView, link: Option<&PartnerLink>, here: Option<Role>, n
 }
 
 /// Returns the registrations between the two domains, and the partner's description as an operator.
-fn dealings(link: Option<&PartnerLink>) -> Registrations {
+fn dealings(relationship: Option<&Relationship>) -> Registrations {
     Registrations {
-        registered: link.map(|link| link.federation(Direction::Consumer).into()),
-        registered_by: link.map(|link| link.federation(Direction::Provider).into()),
-        has_left: link.is_some_and(PartnerLink::has_left),
-        federator: link.and_then(PartnerLink::description).as_ref().map(Federator::from),
-        shares_all: link.is_some_and(|link| link.shares_all().is_some()),
-        their_zones: link.map(|link| link.offered().count()),
-        our_zones: link.map(|link| link.shared().count()),
-        registered_zones: link.map(|link| link.offered().filter(|(zone, _)| link.granted(zone).is_some()).count()),
+        registered: relationship.map(|relationship| relationship.federation(Direction::Borrower).into()),
+        registered_by: relationship.map(|relationship| relationship.federation(Direction::Provider).into()),
+        has_left: relationship.is_some_and(Relationship::has_left),
+        federator: relationship.and_then(Relationship::description).as_ref().map(Federator::from),
+        shares_all: relationship.is_some_and(|relationship| relationship.shares_all().is_some()),
+        their_zones: relationship.map(|relationship| relationship.offered().count()),
+        our_zones: relationship.map(|relationship| relationship.shared().count()),
+        registered_zones: relationship.map(|relationship| {
+            relationship.offered().filter(|(zone, _)| relationship.granted(zone).is_some()).count()
+        }),
     }
 }
 

@@ -66,15 +66,15 @@ fn labs(managers: &Managers, now: Time, pool: &PoolView) -> Vec<PoolLab> {
     let partners: Vec<_> = federation.partners(now).collect();
     let other = |name: &String, state: Option<LabState>| {
         let partner = partners.iter().find(|partner| partner.name == *name);
-        let link = partner.and_then(|partner| federation.interconnect().link(&partner.domain.key));
+        let relationship = partner.and_then(|partner| federation.interconnect().relationship(&partner.domain.key));
         let is_online = partner.is_some_and(|partner| partner.supernodes.iter().any(|(_, is_connected)| *is_connected));
         PoolLab {
             name: name.clone(),
             is_own: false,
             is_founder: pool.founder.as_ref() == Some(name),
             state: state.unwrap_or(if is_online { LabState::Online } else { LabState::Offline }),
-            lends: link.is_some_and(|link| link.offered().next().is_some()),
-            has_separate_loan: link.is_some_and(|link| link.has_separate_share()),
+            lends: relationship.is_some_and(|relationship| relationship.offered().next().is_some()),
+            has_separate_loan: relationship.is_some_and(|relationship| relationship.has_separate_share()),
         }
     };
     labs.extend(pool.members.iter().map(|(name, _)| other(name, None)));

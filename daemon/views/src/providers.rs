@@ -98,7 +98,8 @@ impl Providers {
 
 /// Returns the local names of all partners, also of those that use HTTP.
 pub fn partner_names(managers: &Managers, now: Time) -> BTreeMap<DomainKey, String> {
-    let by_http = managers.federation.interconnect().links().filter(|(_, link)| link.web().is_some());
-    let by_http = by_http.map(|(domain, link)| (*domain, link.name().to_owned()));
+    let by_http =
+        managers.federation.interconnect().relationships().filter(|(_, relationship)| relationship.web().is_some());
+    let by_http = by_http.map(|(domain, relationship)| (*domain, relationship.name().to_owned()));
     by_http.chain(managers.federation.partners(now).map(|partner| (partner.domain.key, partner.name))).collect()
 }

@@ -83,7 +83,7 @@ pub fn stored(managers: &Managers, now: Time) -> Vec<StoredWorkload> {
     rows
 }
 
-/// Returns a row without a name for each contract whose customer hasn't connected since this node started. It may have containers
+/// Returns a row without a name for each contract whose borrower hasn't connected since this node started. It may have containers
 /// of which nothing was stored.
 fn forgotten(managers: &Managers, names: &Names<'_>, known: &[RunningWorkload]) -> Vec<RunningWorkload> {
     let peered = managers.vfabric.peerings().map(|peering| peering.allocation);
@@ -197,7 +197,7 @@ pub fn user(managers: &Managers, instance: &Instance) -> Option<String> {
 }
 
 fn intent(managers: &Managers, Instance { allocation, workload }: &Instance) -> Option<IntentId> {
-    managers.orchestrator.requester(managers.vfabric.consumer().request_at(Placement::Local(*allocation), workload)?)
+    managers.orchestrator.requester(managers.vfabric.borrower().request_at(Placement::Local(*allocation), workload)?)
 }
 
 /// Returns each image once, those of the main containers first.

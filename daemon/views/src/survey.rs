@@ -13,7 +13,7 @@ use crate::capacity::runs_workloads;
 
 /// A provider other than this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Seller {
+pub(crate) enum ProviderId {
     Domain(DomainKey),
     Member(NodeId),
 }
@@ -21,7 +21,8 @@ pub(crate) enum Seller {
 /// What is known about a provider, apart from its offers. A supernode knows more than the other nodes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Terms {
-    seller: Seller,
+    #[serde(rename = "seller")]
+    provider_id: ProviderId,
     name: String,
     access: Access,
     /// The zones that a partner lends to this domain, by name.
@@ -53,38 +54,39 @@ fn lost_supernodes(managers: &Managers) -> BTreeSet<NodeId> {
 /// Returns the terms of the partners and of the other members.
 pub fn terms(managers: &Managers, now: Time) -> Vec<Terms> {
     let federation = &managers.federation;
-    let plain = |seller, name, access| Terms { seller, name, access, zones: BTreeMap::new(), has_left: false };
+    let plain =
+        |provider_id, name, access| Terms { provider_id, name, access, zones: BTreeMap::new(), has_left: false };
     let mut partners = BTreeMap::new();
     for (key, name) in crate::providers::partner_names(managers, now) {
-        partners.insert(key, plain(Seller::Domain(key), name, Access::Open));
+        partners.insert(key, plain(ProviderId::Domain(key), name, Access::Open));
     }
     partners.extend(federation.partners(now).map(|view| (view.domain.key, partner(managers, view))));
 
     let mut all: Vec<_> = partners.into_values().collect();
     for member in federation.members().filter(|member| !member.revoked && member.role != Role::Catalogue) {
         let access = if member.connected { Access::Open } else { Access::Offline };
-        all.push(plain(Seller::Member(member.node), member.name.unwrap_or_else(|| member.node.short()), access));
+        all.push(plain(ProviderId::Member(member.node), member.name.unwrap_or_else(|| member.node.short()), access));
     }
     all
 }
 
 /// Returns the partners, the other members, and any other domain with a known offer.
-pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTreeMap<Seller, Provider> {
+pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTreeMap<ProviderId, Provider> {
     let Managers { federation, discovery, .. } = managers;
     let own = federation.status(now);
-    let mut known: BTreeMap<_, _> = terms(managers, now).into_iter().map(|terms| (terms.seller, terms)).collect();
+    let mut known: BTreeMap<_, _> = terms(managers, now).into_iter().map(|terms| (terms.provider_id, terms)).collect();
     for terms in reported {
-        let is_this_node = own.as_ref().is_some_and(|own| terms.seller == Seller::Member(own.node));
-        let is_connected = known.get(&terms.seller).is_some_and(|own_terms| own_terms.access == Access::Open);
+        let is_this_node = own.as_ref().is_some_and(|own| terms.provider_id == ProviderId::Member(own.node));
+        let is_connected = known.get(&terms.provider_id).is_some_and(|own_terms| own_terms.access == Access::Open);
         if !is_this_node && !is_connected {
-            known.insert(terms.seller, terms.clone());
+            known.insert(terms.provider_id, terms.clone());
         }
     }
 
     let mut all = BTreeMap::new();
-    for Terms { seller, name, access, zones, .. } in known.values() {
+    for Terms { provider_id, name, access, zones, .. } in known.values() {
         let limits = zones.values().map(|zone| zone.limit).collect();
-        all.insert(*seller, Provider { name: name.clone(), access: *access, limits, ..Provider::default() });
+        all.insert(*provider_id, Provider { name: name.clone(), access: *access, limits, ..Provider::default() });
     }
     let mut down = lost_supernodes(managers);
     down.extend(discovery.endpoints().filter(|endpoint| !endpoint.up).map(|endpoint| endpoint.node));
@@ -94,17 +96,17 @@ pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTre
             continue;
         }
         let is_own = own.as_ref().is_some_and(|own| own.domain.key == domain.key);
-        let seller = if is_own { Seller::Member(*owner) } else { Seller::Domain(domain.key) };
+        let provider_id = if is_own { ProviderId::Member(*owner) } else { ProviderId::Domain(domain.key) };
         let zone = match discovery.zone_of(&provider.node, *id) {
-            Some(zone) => known.get(&seller).and_then(|terms| terms.zones.get(zone)).copied(),
+            Some(zone) => known.get(&provider_id).and_then(|terms| terms.zones.get(zone)).copied(),
             None => Some(ZoneUse { limit: Quota::whole().limit, used: Resources::default() }),
         };
-        let entry = all.entry(seller).or_insert_with(|| Provider {
+        let entry = all.entry(provider_id).or_insert_with(|| Provider {
             name: if is_own { owner.short() } else { domain.name.clone() },
             ..Provider::default()
         });
         // A member keeps the offers of a partner for a while after its supernode has lost that partner.
-        let has_left = known.get(&seller).is_some_and(|terms| terms.has_left);
+        let has_left = known.get(&provider_id).is_some_and(|terms| terms.has_left);
         let is_gone = !is_own && (entry.access == Access::Offline || has_left);
         if entry.access != Access::Suspended && !is_gone {
             entry.offers.push(Offer {
@@ -115,8 +117,8 @@ pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTre
             });
         }
     }
-    for (seller, provider) in &mut all {
-        provider.is_of_domain = matches!(seller, Seller::Member(_));
+    for (provider_id, provider) in &mut all {
+        provider.is_of_domain = matches!(provider_id, ProviderId::Member(_));
     }
     all
 }
@@ -142,7 +144,7 @@ pub(crate) fn this_node(managers: &Managers) -> Option<Provider> {
 
 fn partner(managers: &Managers, view: PartnerView) -> Terms {
     let zones = zones(managers, &view);
-    let has_left = managers.federation.is_former_lender(&view.domain.key);
+    let has_left = managers.federation.is_former_provider(&view.domain.key);
     let access = if managers.federation.own_domain().role() != Role::Supernode {
         // Only supernodes talk to partners.
         Access::Unknown
@@ -157,15 +159,15 @@ fn partner(managers: &Managers, view: PartnerView) -> Terms {
     } else {
         Access::Open
     };
-    Terms { seller: Seller::Domain(view.domain.key), name: view.name, access, zones, has_left }
+    Terms { provider_id: ProviderId::Domain(view.domain.key), name: view.name, access, zones, has_left }
 }
 
 /// Returns the zones that a partner has granted to this domain.
 fn zones(managers: &Managers, partner: &PartnerView) -> BTreeMap<String, ZoneUse> {
     let mut zones = BTreeMap::new();
-    let Some(link) = managers.federation.interconnect().link(&partner.domain.key) else { return zones };
-    for (zone, _) in link.offered() {
-        if let Some(grant) = link.granted(zone) {
+    let Some(relationship) = managers.federation.interconnect().relationship(&partner.domain.key) else { return zones };
+    for (zone, _) in relationship.offered() {
+        if let Some(grant) = relationship.granted(zone) {
             zones.insert(zone.to_string(), ZoneUse { limit: grant.quota.limit, used: Resources::default() });
         }
     }

@@ -365,7 +365,7 @@ pub fn allocations(managers: &Managers, _now: Time) -> Render<Vec<schema::Alloca
     let kept = |allocation: &rear::Allocation| {
         let data = allocation.kept.filter(|_| allocation.status == rear::Status::Kept)?;
         Some(schema::KeptAllocation {
-            customer: allocation.role.buyer(),
+            borrower: allocation.role.buyer(),
             workloads: managers.vfabric.provider().kept_on(allocation.id).map(str::to_owned).collect(),
             bytes: Some(data.bytes).filter(|bytes| *bytes > 0),
             since: data.since,
@@ -393,7 +393,7 @@ pub fn routers(managers: &Managers, _now: Time) -> Render<Vec<schema::Router>> {
     rows(managers.network.routers(), move |view| schema::Router {
         contract: view.contract,
         backed_by: view.backed_by,
-        towards_consumer: side(view.towards_consumer),
+        towards_borrower: side(view.towards_borrower),
         towards_provider: side(view.towards_provider),
         streams: view.streams,
         max_streams: Some(view.max_streams),

@@ -84,7 +84,7 @@ pub fn hosted(managers: &Managers, now: Time) -> Vec<HostedVolume> {
         };
         HostedVolume {
             allocation: volume.instance.allocation,
-            customer: allocation.and_then(|allocation| crate::kept::customer(managers, now, allocation)),
+            borrower: allocation.and_then(|allocation| crate::kept::borrower(managers, now, allocation)),
             workload: volume.instance.workload,
             name: volume.key,
             state: state.into(),

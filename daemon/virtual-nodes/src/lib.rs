@@ -333,7 +333,7 @@ fn progress(managers: &Managers, id: &IntentId) -> Option<Progress> {
     let phase = managers.orchestrator.phase(id).filter(|phase| *phase != Phase::Deleted);
     let Some(phase) = phase else {
         // Until its provider has confirmed the end, no other pod may take its place.
-        return managers.vfabric.consumer().is_stopping(&workload_of(id)).then_some(Progress::Starting(None));
+        return managers.vfabric.borrower().is_stopping(&workload_of(id)).then_some(Progress::Starting(None));
     };
     Some(match phase {
         Phase::Running => Progress::Running,

@@ -42,7 +42,7 @@ pub struct Net {
     pub delayed: Vec<Packet>,
     held: Vec<(Packet, Result<Response, Refusal>)>,
     pub off: BTreeSet<(DomainKey, DomainKey)>,
-    links: BTreeSet<(usize, usize)>,
+    connections: BTreeSet<(usize, usize)>,
     silent: BTreeMap<(Time, u64), (usize, OutgoingRequestId, usize)>,
     next: u64,
 }
@@ -66,7 +66,7 @@ pub mod three {
         net.node(domain(2), Role::Node, beta);
         net.partners();
         for (a, b) in [(SC, SP), (SC, SG), (SG, SP), (SP, P)] {
-            net.link(a, b);
+            net.connect(a, b);
         }
         net
     }
@@ -121,15 +121,15 @@ impl Net {
 
     /// Restarts a node with its rows, and restores its connections.
     pub fn restart_with_rows(&mut self, n: usize) {
-        for (a, b) in self.links_of(n) {
+        for (a, b) in self.connections_of(n) {
             self.cut(a, b);
-            self.links.insert((a, b));
+            self.connections.insert((a, b));
         }
         self.restart_unnoticed(n);
     }
 
-    fn links_of(&self, n: usize) -> Vec<(usize, usize)> {
-        self.links.iter().copied().filter(|(left, right)| *left == n || *right == n).collect()
+    fn connections_of(&self, n: usize) -> Vec<(usize, usize)> {
+        self.connections.iter().copied().filter(|(left, right)| *left == n || *right == n).collect()
     }
 
     /// Restarts a node with its rows, before the other nodes notice that its old connections are gone.
@@ -143,14 +143,14 @@ impl Net {
         }
         self.nodes[n].starts += 1;
         self.begin(n);
-        for (a, b) in self.links_of(n) {
-            self.link(a, b);
+        for (a, b) in self.connections_of(n) {
+            self.connect(a, b);
         }
     }
 
     /// Connects two nodes.
-    pub fn link(&mut self, a: usize, b: usize) {
-        self.links.insert((a, b));
+    pub fn connect(&mut self, a: usize, b: usize) {
+        self.connections.insert((a, b));
         for (at, other) in [(a, b), (b, a)] {
             let here = &self.nodes[at];
             let there = &self.nodes[other];
@@ -171,7 +171,7 @@ impl Net {
     }
 
     pub fn cut(&mut self, a: usize, b: usize) {
-        self.links.remove(&(a, b));
+        self.connections.remove(&(a, b));
         for (at, other) in [(a, b), (b, a)] {
             let node = self.nodes[other].id;
             self.handle(at, Input::Manager(ToDiscovery::EndpointDown { node }));
@@ -179,9 +179,9 @@ impl Net {
     }
 
     /// Closes a connection and opens it again.
-    pub fn restart_link(&mut self, a: usize, b: usize) {
+    pub fn reconnect(&mut self, a: usize, b: usize) {
         self.cut(a, b);
-        self.link(a, b);
+        self.connect(a, b);
     }
 
     /// Wakes a node and holds back the responses to its requests.

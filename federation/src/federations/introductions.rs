@@ -62,8 +62,8 @@ impl Federations {
     ) -> BTreeMap<DomainKey, Vec<Party>> {
         let mut unmet = BTreeMap::<_, Vec<Party>>::new();
         let Some(me) = self.domain else { return unmet };
-        for (sponsor, link) in interconnect.links() {
-            let Some(statement) = link.partner_statement() else { continue };
+        for (sponsor, relationship) in interconnect.relationships() {
+            let Some(statement) = relationship.partner_statement() else { continue };
             for (key, party) in statement.introductions.pool_members.iter().cloned() {
                 let is_unmet = partners.get(&key).is_none() && party.node != own_domain.me();
                 if is_unmet && self.own_pools().any(|(_, pool)| introduces(pool, sponsor, &me, &key)) {
@@ -93,7 +93,7 @@ impl Federations {
                 None if admits_former_member => "former",
                 None => continue,
             };
-            let manages_members = pool.members.keys().any(|member| interconnect.link(member).is_some());
+            let manages_members = pool.members.keys().any(|member| interconnect.relationship(member).is_some());
             if manages_members {
                 return Some((id, pool, name));
             }

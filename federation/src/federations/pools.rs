@@ -8,7 +8,7 @@ use crate::{
     record::{Grant, InvitationRecord},
 };
 
-/// Maximum number of members of a pool. Each member has a connection and a partner link to every other one, so their
+/// Maximum number of members of a pool. Each member has a connection and a relationship with every other one, so their
 /// number grows with the square of the pool's size.
 pub const MAX_POOL_MEMBERS: usize = 32;
 

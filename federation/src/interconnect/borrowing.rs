@@ -1,7 +1,7 @@
-//! Automatic registration of a lender's zones.
+//! Automatic registration of a provider's zones.
 //!
-//! A borrower *follows* the zones of its lender: it registers each shared zone once, and gives the zone up when the
-//! lender withdraws it.
+//! A borrower *follows* the zones of its provider: it registers each shared zone once, and gives the zone up when the
+//! provider withdraws it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,23 +11,23 @@ use rear_proto::{
     operator::{Origin, ZoneId, ZoneRequestNumber},
 };
 
-use super::{CommandError, Interconnect, PartnerLink, Phase, Role};
+use super::{CommandError, Interconnect, Phase, Relationship, Role};
 
 impl Interconnect {
     /// Stops sharing a zone with a partner, even if the partner has registered it.
     ///
     /// A partner that also has the zone as a member of a federation keeps it for that reason.
     pub(crate) fn withdraw(&mut self, zone: &ZoneId, partner: &DomainKey) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        link.set_origin(zone, Origin::Federation);
-        link.update_statement(|ours| {
+        let relationship = self.relationship_mut(partner)?;
+        relationship.set_origin(zone, Origin::Federation);
+        relationship.update_statement(|ours| {
             ours.shares.remove(zone);
         });
         Ok(())
     }
 }
 
-impl PartnerLink {
+impl Relationship {
     /// Follows the partner's zones from now on, including the zones that the operator has deregistered.
     pub(crate) fn start_following(&mut self) {
         self.update_statement(|ours| ours.follows = Some(BTreeSet::new()));
@@ -77,7 +77,7 @@ impl PartnerLink {
         }
         followed.retain(|zone| offered.contains(zone));
 
-        let has_access = self.federation(Role::Consumer) == Phase::Registered;
+        let has_access = self.federation(Role::Borrower) == Phase::Registered;
         if !has_access {
             return wants;
         }
@@ -89,7 +89,7 @@ impl PartnerLink {
             // Only request a zone the first time it is seen, so that the operator can deregister it permanently.
             let is_new = followed.insert(zone.clone());
             let is_requested =
-                matches!(self.registration(Role::Consumer, &zone), Phase::Registering | Phase::Registered);
+                matches!(self.registration(Role::Borrower, &zone), Phase::Registering | Phase::Registered);
             if is_new && !is_requested && wants.len() < MAX_ZONES {
                 self.given_back.remove(&zone);
                 wants.insert(zone, new_request());

@@ -1,4 +1,4 @@
-//! Changes to zones and partner links, and the conditions under which each is refused.
+//! Changes to zones and relationships, and the conditions under which each is refused.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use rear_proto::{
 };
 
 use super::{
-    CommandError, HttpPartner, Interconnect, Obstacle, PartnerContact, PartnerLink, Phase, Role, Side, local_name,
+    CommandError, HttpPartner, Interconnect, Obstacle, PartnerContact, Phase, Relationship, Role, Side, local_name,
 };
 
 /// Provides the contracts that run in zones.
@@ -23,8 +23,8 @@ impl Interconnect {
 
     /// Sets the domain's description, and adds the description to the statements to all partners.
     pub fn describe(&mut self, federator: Federator) {
-        for link in self.links.values_mut() {
-            link.update_statement(|ours| ours.federator = Some(federator.clone()));
+        for relationship in self.relationships.values_mut() {
+            relationship.update_statement(|ours| ours.federator = Some(federator.clone()));
         }
         self.federator = Some(federator);
     }
@@ -37,7 +37,11 @@ impl Interconnect {
         if self.federator.is_none() {
             return Err(CommandError::refused(Code::NotFound, "this domain has no description"));
         }
-        let obstacles = self.links.values().map(|link| Obstacle::Partner { partner: link.name.clone() }).collect();
+        let obstacles = self
+            .relationships
+            .values()
+            .map(|relationship| Obstacle::Partner { partner: relationship.name.clone() })
+            .collect();
         check_unblocked("cannot delete this domain's description".to_owned(), obstacles)?;
         self.federator = None;
         Ok(())
@@ -70,11 +74,11 @@ impl Interconnect {
 
         // The registrations come first, because a zone can't be unshared while it is registered.
         let mut obstacles = Vec::new();
-        for link in self.links.values().filter(|link| link.is_granted(id)) {
-            obstacles.push(link.registration_obstacle(Side::Theirs, id));
+        for relationship in self.relationships.values().filter(|relationship| relationship.is_granted(id)) {
+            obstacles.push(relationship.registration_obstacle(Side::Theirs, id));
         }
-        for link in self.links.values().filter(|link| link.is_shared(id)) {
-            obstacles.push(Obstacle::Share { partner: link.name.clone(), zone: id.clone() });
+        for relationship in self.relationships.values().filter(|relationship| relationship.is_shared(id)) {
+            obstacles.push(Obstacle::Share { partner: relationship.name.clone(), zone: id.clone() });
         }
         check_unblocked(format!("cannot delete zone {id}"), obstacles)?;
 
@@ -96,19 +100,19 @@ impl Interconnect {
     /// When there is a partner with this key or name.
     pub fn plan(&mut self, partner: DomainKey, written: &str, run: u32) -> Result<(), CommandError> {
         let name = local_name(written);
-        if let Some(link) = self.links.get(&partner) {
-            let text = format!("the domain is already a partner, named '{}'", link.name);
+        if let Some(relationship) = self.relationships.get(&partner) {
+            let text = format!("the domain is already a partner, named '{}'", relationship.name);
             return Err(CommandError::refused(Code::Malformed, text));
         }
-        if self.links.values().any(|link| link.name == name) {
+        if self.relationships.values().any(|relationship| relationship.name == name) {
             return Err(CommandError::refused(Code::Malformed, format!("there is already a partner '{name}'")));
         }
 
-        // The partner may remember the statements of a deleted link, and would ignore any statement that is not newer.
+        // The partner may remember the statements of a deleted relationship, and would ignore any statement that is not newer.
         let run = run.max(self.next_run);
         let written_name = if written == name { None } else { Some(written.to_owned()) };
-        let link = PartnerLink::new(name, run, self.federator.clone());
-        self.links.insert(partner, PartnerLink { written_name, ..link });
+        let relationship = Relationship::new(name, run, self.federator.clone());
+        self.relationships.insert(partner, Relationship { written_name, ..relationship });
         Ok(())
     }
 
@@ -117,12 +121,12 @@ impl Interconnect {
     /// # Errors
     /// When access is already requested.
     pub fn register(&mut self, partner: &DomainKey, request: ZoneRequestNumber) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        if link.ours.registers.is_some() {
-            let text = format!("this domain is already registered with {}", link.name);
+        let relationship = self.relationship_mut(partner)?;
+        if relationship.ours.registers.is_some() {
+            let text = format!("this domain is already registered with {}", relationship.name);
             return Err(CommandError::refused(Code::Malformed, text));
         }
-        link.update_statement(|ours| ours.registers = Some(request));
+        relationship.update_statement(|ours| ours.registers = Some(request));
         Ok(())
     }
 
@@ -131,19 +135,19 @@ impl Interconnect {
     /// # Errors
     /// When access was not requested, or while any of the partner's zones is registered.
     pub fn deregister(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        if link.ours.registers.is_none() {
-            let text = format!("this domain is not registered with {}", link.name);
+        let relationship = self.relationship_mut(partner)?;
+        if relationship.ours.registers.is_none() {
+            let text = format!("this domain is not registered with {}", relationship.name);
             return Err(CommandError::refused(Code::NotFound, text));
         }
 
         let mut obstacles = Vec::new();
-        for zone in link.requested_zones() {
-            obstacles.extend(link.zone_obstacles(partner, Side::Ours, &zone, uses));
+        for zone in relationship.requested_zones() {
+            obstacles.extend(relationship.zone_obstacles(partner, Side::Ours, &zone, uses));
         }
-        check_unblocked(format!("cannot deregister from {}", link.name), obstacles)?;
+        check_unblocked(format!("cannot deregister from {}", relationship.name), obstacles)?;
 
-        link.update_statement(|ours| {
+        relationship.update_statement(|ours| {
             ours.registers = None;
             // The remaining requests were refused. They must not be granted if this domain registers again.
             ours.wants.clear();
@@ -156,9 +160,12 @@ impl Interconnect {
     /// # Errors
     /// While one side has access to the other's zones.
     pub fn delete(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        check_unblocked(format!("cannot delete partner {}", link.name), link.all_obstacles(partner, uses))?;
-        self.drop_link(partner);
+        let relationship = self.relationship_mut(partner)?;
+        check_unblocked(
+            format!("cannot delete partner {}", relationship.name),
+            relationship.all_obstacles(partner, uses),
+        )?;
+        self.drop_relationship(partner);
         Ok(())
     }
 
@@ -167,7 +174,7 @@ impl Interconnect {
     /// # Errors
     /// When there is no such partner.
     pub fn dial(&mut self, partner: &DomainKey, dial: Option<PartnerContact>) -> Result<(), CommandError> {
-        self.link_mut(partner)?.dial = dial;
+        self.relationship_mut(partner)?.dial = dial;
         Ok(())
     }
 
@@ -178,17 +185,17 @@ impl Interconnect {
     pub fn web(&mut self, partner: &DomainKey, web: HttpPartner) -> Result<(), CommandError> {
         web.state().validate().map_err(CommandError::Refused)?;
         // The certificate alone identifies an HTTP partner.
-        for (key, other) in &self.links {
+        for (key, other) in &self.relationships {
             if key != partner && other.web.as_ref().is_some_and(|known| known.fingerprint == web.fingerprint) {
                 let text = format!("partner '{}' already has this certificate", other.name);
                 return Err(CommandError::refused(Code::Malformed, text));
             }
         }
 
-        let link = self.link_mut(partner)?;
+        let relationship = self.relationship_mut(partner)?;
         // The partner still has to be told about the zones that it has lost.
-        let unshared = link.web.take().map(|known| known.unshared).unwrap_or_default();
-        link.web = Some(HttpPartner { unshared, ..web });
+        let unshared = relationship.web.take().map(|known| known.unshared).unwrap_or_default();
+        relationship.web = Some(HttpPartner { unshared, ..web });
         Ok(())
     }
 
@@ -196,19 +203,19 @@ impl Interconnect {
     ///
     /// # Errors
     /// While one side has registered or uses a zone of the other.
-    pub fn end_partnership_link(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        let mut obstacles = link.all_obstacles(partner, uses);
+    pub fn end_partnership(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
+        let relationship = self.relationship_mut(partner)?;
+        let mut obstacles = relationship.all_obstacles(partner, uses);
         obstacles.retain(|obstacle| matches!(obstacle, Obstacle::Contract { .. } | Obstacle::Registration { .. }));
-        check_unblocked(format!("cannot remove partner {}", link.name), obstacles)?;
-        self.drop_link(partner);
+        check_unblocked(format!("cannot remove partner {}", relationship.name), obstacles)?;
+        self.drop_relationship(partner);
         Ok(())
     }
 
-    /// Deletes a partner link in any state.
-    pub fn drop_link(&mut self, partner: &DomainKey) {
-        if let Some(link) = self.links.remove(partner) {
-            self.next_run = self.next_run.max(link.ours.number.starts.saturating_add(1));
+    /// Deletes a relationship in any state.
+    pub fn drop_relationship(&mut self, partner: &DomainKey) {
+        if let Some(relationship) = self.relationships.remove(partner) {
+            self.next_run = self.next_run.max(relationship.ours.number.starts.saturating_add(1));
         }
     }
 
@@ -221,9 +228,9 @@ impl Interconnect {
         partner: &DomainKey,
         uses: &dyn ContractLookup,
     ) -> Result<Vec<Obstacle>, CommandError> {
-        let link = self.links.get(partner).ok_or_else(no_partner)?;
-        let mut plan = link.all_obstacles(partner, uses);
-        plan.push(Obstacle::Partner { partner: link.name.clone() });
+        let relationship = self.relationships.get(partner).ok_or_else(no_partner)?;
+        let mut plan = relationship.all_obstacles(partner, uses);
+        plan.push(Obstacle::Partner { partner: relationship.name.clone() });
         Ok(plan)
     }
 
@@ -232,9 +239,9 @@ impl Interconnect {
     /// # Errors
     /// When there is no such partner.
     pub fn force_local(&mut self, partner: &DomainKey) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        link.set_shares_all(None);
-        link.update_statement(|ours| {
+        let relationship = self.relationship_mut(partner)?;
+        relationship.set_shares_all(None);
+        relationship.update_statement(|ours| {
             ours.registers = None;
             ours.admits = None;
             ours.is_gone = true;
@@ -253,11 +260,11 @@ impl Interconnect {
     /// When there is no such zone.
     pub fn share(&mut self, zone: &ZoneId, partner: &DomainKey) -> Result<(), CommandError> {
         let info = self.find_zone(zone)?.info.clone();
-        let link = self.link_mut(partner)?;
-        link.update_statement(|ours| {
+        let relationship = self.relationship_mut(partner)?;
+        relationship.update_statement(|ours| {
             ours.shares.insert(zone.clone(), info);
         });
-        link.set_origin(zone, Origin::Operator);
+        relationship.set_origin(zone, Origin::Operator);
         Ok(())
     }
 
@@ -271,34 +278,34 @@ impl Interconnect {
         partner: &DomainKey,
         uses: &dyn ContractLookup,
     ) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        if !link.is_shared(zone) {
-            let text = format!("zone {zone} is not shared with {}", link.name);
+        let relationship = self.relationship_mut(partner)?;
+        if !relationship.is_shared(zone) {
+            let text = format!("zone {zone} is not shared with {}", relationship.name);
             return Err(CommandError::refused(Code::NotFound, text));
         }
 
-        match link.ours.federation_zones.get(zone) {
+        match relationship.ours.federation_zones.get(zone) {
             // Only the share by name ends. The partner keeps the zone as a member of a federation.
             Some(Origin::Operator | Origin::OwnQuota) => {
-                link.set_origin(zone, Origin::Federation);
+                relationship.set_origin(zone, Origin::Federation);
                 return Ok(());
             }
             Some(Origin::Federation) => {
                 let text = format!(
                     "{} can use zone {zone} as a member of a federation: to stop sharing the zone with that federation, run \
                      `tombolo zone unshare {zone} --federation NAME`",
-                    link.name
+                    relationship.name
                 );
                 return Err(CommandError::refused(Code::Closed, text));
             }
             None => {}
         }
 
-        if link.is_granted(zone) {
-            let obstacles = link.zone_obstacles(partner, Side::Theirs, zone, uses);
-            return check_unblocked(format!("cannot unshare zone {zone} from {}", link.name), obstacles);
+        if relationship.is_granted(zone) {
+            let obstacles = relationship.zone_obstacles(partner, Side::Theirs, zone, uses);
+            return check_unblocked(format!("cannot unshare zone {zone} from {}", relationship.name), obstacles);
         }
-        link.update_statement(|ours| {
+        relationship.update_statement(|ours| {
             ours.shares.remove(zone);
         });
         Ok(())
@@ -312,26 +319,29 @@ impl Interconnect {
     /// While any of the other zones is granted to the partner. The granted zones stay shared, but the rest are
     /// unshared.
     pub fn unshare_all(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        let federation_zones = link.ours.federation_zones.clone();
+        let relationship = self.relationship_mut(partner)?;
+        let federation_zones = relationship.ours.federation_zones.clone();
         for zone in federation_zones.keys() {
-            link.set_origin(zone, Origin::Federation);
+            relationship.set_origin(zone, Origin::Federation);
         }
 
-        let granted: Vec<ZoneId> = link
+        let granted: Vec<ZoneId> = relationship
             .shared()
-            .filter(|zone| link.is_granted(zone) && !federation_zones.contains_key(zone))
+            .filter(|zone| relationship.is_granted(zone) && !federation_zones.contains_key(zone))
             .cloned()
             .collect();
         let obstacles =
-            granted.iter().flat_map(|zone| link.zone_obstacles(partner, Side::Theirs, zone, uses)).collect();
+            granted.iter().flat_map(|zone| relationship.zone_obstacles(partner, Side::Theirs, zone, uses)).collect();
 
-        link.set_shares_all(None);
-        link.update_statement(|ours| {
+        relationship.set_shares_all(None);
+        relationship.update_statement(|ours| {
             ours.shares.retain(|zone, _| granted.contains(zone) || federation_zones.contains_key(zone))
         });
         check_unblocked(
-            format!("{} still uses some zones, so those remain shared; only the unused ones were unshared", link.name),
+            format!(
+                "{} still uses some zones, so those remain shared; only the unused ones were unshared",
+                relationship.name
+            ),
             obstacles,
         )
     }
@@ -347,26 +357,26 @@ impl Interconnect {
         partner: &DomainKey,
         request: ZoneRequestNumber,
     ) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        if link.federation(Role::Consumer) != Phase::Registered {
+        let relationship = self.relationship_mut(partner)?;
+        if relationship.federation(Role::Borrower) != Phase::Registered {
             let text = format!(
                 "this domain has no access to the zones of {}: register with that partner first, using \
                  `tombolo partner register`",
-                link.name
+                relationship.name
             );
             return Err(CommandError::refused(Code::NotShared, text));
         }
-        if link.offered().all(|(offered, _)| offered != zone) {
-            let text = format!("zone {zone} is not shared by {}", link.name);
+        if relationship.offered().all(|(offered, _)| offered != zone) {
+            let text = format!("zone {zone} is not shared by {}", relationship.name);
             return Err(CommandError::refused(Code::NotFound, text));
         }
-        if let Phase::Registering | Phase::Registered = link.registration(Role::Consumer, zone) {
-            let text = format!("zone {zone} of {} is already registered", link.name);
+        if let Phase::Registering | Phase::Registered = relationship.registration(Role::Borrower, zone) {
+            let text = format!("zone {zone} of {} is already registered", relationship.name);
             return Err(CommandError::refused(Code::Malformed, text));
         }
 
-        link.given_back.remove(zone);
-        link.update_statement(|ours| {
+        relationship.given_back.remove(zone);
+        relationship.update_statement(|ours| {
             ours.wants.insert(zone.clone(), request);
         });
         Ok(())
@@ -382,31 +392,31 @@ impl Interconnect {
         partner: &DomainKey,
         uses: &dyn ContractLookup,
     ) -> Result<(), CommandError> {
-        let link = self.link_mut(partner)?;
-        let Some(&wanted) = link.ours.wants.get(zone) else {
-            let text = format!("zone {zone} of {} is not registered", link.name);
+        let relationship = self.relationship_mut(partner)?;
+        let Some(&wanted) = relationship.ours.wants.get(zone) else {
+            let text = format!("zone {zone} of {} is not registered", relationship.name);
             return Err(CommandError::refused(Code::NotFound, text));
         };
-        let obstacles = link.contract_obstacles(partner, Side::Ours, zone, uses);
-        check_unblocked(format!("cannot deregister zone {zone} of {}", link.name), obstacles)?;
+        let obstacles = relationship.contract_obstacles(partner, Side::Ours, zone, uses);
+        check_unblocked(format!("cannot deregister zone {zone} of {}", relationship.name), obstacles)?;
 
-        link.given_back.insert(zone.clone(), wanted);
-        link.update_statement(|ours| {
+        relationship.given_back.insert(zone.clone(), wanted);
+        relationship.update_statement(|ours| {
             ours.wants.remove(zone);
         });
         Ok(())
     }
 
-    /// Returns a partner link, to change it.
+    /// Returns a relationship, to change it.
     ///
     /// # Errors
     /// When there is no such partner.
-    pub fn link_mut(&mut self, partner: &DomainKey) -> Result<&mut PartnerLink, CommandError> {
-        self.links.get_mut(partner).ok_or_else(no_partner)
+    pub fn relationship_mut(&mut self, partner: &DomainKey) -> Result<&mut Relationship, CommandError> {
+        self.relationships.get_mut(partner).ok_or_else(no_partner)
     }
 }
 
-impl PartnerLink {
+impl Relationship {
     /// Returns whether the partner may use a zone of this domain.
     fn is_granted(&self, zone: &ZoneId) -> bool {
         matches!(self.ours.grants.get(zone), Some(ZoneResponse::Granted { .. }))
@@ -417,7 +427,7 @@ impl PartnerLink {
         let mut zones = BTreeSet::new();
         // A refused request leaves nothing to give back.
         for zone in self.ours.wants.keys() {
-            if !matches!(self.registration(Role::Consumer, zone), Phase::Refused(_)) {
+            if !matches!(self.registration(Role::Borrower, zone), Phase::Refused(_)) {
                 zones.insert(zone.clone());
             }
         }
@@ -472,7 +482,7 @@ impl PartnerLink {
             obstacles.extend(self.zone_obstacles(partner, Side::Theirs, zone, uses));
         }
 
-        if self.federation(Role::Consumer) != Phase::Planned {
+        if self.federation(Role::Borrower) != Phase::Planned {
             let is_over = self.ours.registers.is_none();
             obstacles.insert(Obstacle::Federation { by: Side::Ours, partner: self.name.clone(), is_over });
         }

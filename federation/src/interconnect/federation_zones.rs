@@ -1,6 +1,6 @@
 //! The zones that a partner gets as a member of a federation, as they appear in the statements of both domains.
 //!
-//! The provider shares such a zone, and *marks* it in its statement. The consumer registers each marked zone once, and
+//! The provider shares such a zone, and *marks* it in its statement. The borrower registers each marked zone once, and
 //! gives the zone up when the provider withdraws it.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kernel::{DomainKey, FederationId, Resources};
 use rear_proto::operator::{Origin, Quota, ZoneId, ZoneRequestNumber};
 
-use super::{Interconnect, PartnerLink};
+use super::{Interconnect, Relationship};
 
 /// The zones that a supernode shares with federations, each with the limit of a member.
 pub(crate) type FederationShares = BTreeMap<(ZoneId, FederationId), Resources>;
@@ -22,9 +22,9 @@ impl Interconnect {
         partner: &DomainKey,
         limits: &BTreeMap<ZoneId, Resources>,
     ) -> Vec<ZoneId> {
-        let Some(link) = self.links.get_mut(partner) else { return Vec::new() };
+        let Some(relationship) = self.relationships.get_mut(partner) else { return Vec::new() };
         // The loop below moves every zone that stays from `no_longer_marked` to `marked`.
-        let mut no_longer_marked = link.ours.federation_zones.clone();
+        let mut no_longer_marked = relationship.ours.federation_zones.clone();
         let mut marked = BTreeMap::new();
         if no_longer_marked.is_empty() && limits.is_empty() {
             return Vec::new();
@@ -34,15 +34,15 @@ impl Interconnect {
             let Some(zone) = self.zones.get(id) else { continue };
             let origin = match no_longer_marked.remove(id) {
                 Some(origin) => origin,
-                None if link.is_shared(id) => Origin::Operator,
+                None if relationship.is_shared(id) => Origin::Operator,
                 None => Origin::Federation,
             };
             // A share by name takes precedence, and keeps its own quota.
             if origin == Origin::Federation {
-                link.update_statement(|ours| {
+                relationship.update_statement(|ours| {
                     ours.shares.insert(id.clone(), zone.info.clone());
                 });
-                link.set_quota(id, Quota { limit: *limit, ..Quota::whole() });
+                relationship.set_quota(id, Quota { limit: *limit, ..Quota::whole() });
             }
             marked.insert(id.clone(), origin);
         }
@@ -52,7 +52,7 @@ impl Interconnect {
             .filter(|(_, origin)| *origin != Origin::Operator)
             .map(|(zone, _)| zone)
             .collect();
-        link.update_statement(|ours| {
+        relationship.update_statement(|ours| {
             // Removing the share is enough: nothing new can start in the zone without it, even while the grant lasts.
             ours.shares.retain(|zone, _| !lost.contains(zone));
             ours.federation_zones = marked;
@@ -61,7 +61,7 @@ impl Interconnect {
     }
 }
 
-impl PartnerLink {
+impl Relationship {
     /// Returns whether the partner has a zone only as a member of a federation, and not by name.
     pub(crate) fn has_only_as_member(&self, zone: &ZoneId) -> bool {
         self.ours.federation_zones.get(zone) == Some(&Origin::Federation)
@@ -112,7 +112,7 @@ impl PartnerLink {
             &mut registered,
             |zone| match marked.get(zone) {
                 Some(Origin::Federation | Origin::OwnQuota) => is_fellow_member,
-                // A loan by name outlasts the membership, even if the lender hasn't heard that the membership has
+                // A loan by name outlasts the membership, even if the provider hasn't heard that the membership has
                 // ended.
                 Some(Origin::Operator) => is_fellow_member || has_left,
                 None => false,

@@ -187,7 +187,7 @@ impl HttpMessage {
 
         theirs.number.changes += 1;
         match self {
-            // The link applies a description, because a statement can only hold a complete one.
+            // The relationship applies a description, because a statement can only hold a complete one.
             Self::Description(_) => {}
             Self::AccessRequest(request) => {
                 theirs.registers = request;

@@ -1,7 +1,7 @@
 //! Passes each operator command to the parts that it concerns.
 //!
 //! A *planned* domain is one that the operator has added, but that has not become a partner yet. There is already a
-//! partner link for it, which says how to reach it.
+//! relationship for it, which says how to reach it.
 
 use kernel::{DomainKey, NodeId, Resources, Ticket};
 use rear_proto::{
@@ -149,8 +149,8 @@ impl Manager {
             OperatorCommand::Deregister(name) => self.zones.deregister(cx, &mut self.env, view!(self), name, ours),
             OperatorCommand::Delete(name) => {
                 let partner = self.zones.managed_partner(view!(self), &name)?;
-                self.zones.delete_link(cx, &mut self.env, view!(self), partner, ours)?;
-                // A planned domain or an HTTP partner has a link, but no partner record.
+                self.zones.delete_relationship(cx, &mut self.env, view!(self), partner, ours)?;
+                // A planned domain or an HTTP partner has a relationship, but no partner record.
                 if self.partners.get_live(&partner).is_some() {
                     self.set_partner_state(cx, &partner.to_string(), PartnerState::Removed)?;
                 }
@@ -264,9 +264,10 @@ impl Manager {
         let name = local_name(name);
         let domain = *domain;
 
-        let known_link = self.interconnect().link(&domain).filter(|link| link.name() == name);
-        let is_planned = known_link.is_some_and(|link| link.dial().is_some());
-        let known_web = known_link.and_then(|link| link.web().cloned());
+        let known_relationship =
+            self.interconnect().relationship(&domain).filter(|relationship| relationship.name() == name);
+        let is_planned = known_relationship.is_some_and(|relationship| relationship.dial().is_some());
+        let known_web = known_relationship.and_then(|relationship| relationship.web().cloned());
         match (plan, known_web) {
             (OperatorCommand::Plan { dial, .. }, _) if is_planned => self.zones.set_contact(domain, dial)?,
             (OperatorCommand::PlanHttp { web, .. }, Some(known)) => {
@@ -276,7 +277,7 @@ impl Manager {
                 self.execute(cx, ticket, plan, &CommandContext::default())?;
             }
         }
-        self.zones.link_changed(cx, &mut self.env, view!(self), domain);
+        self.zones.relationship_changed(cx, &mut self.env, view!(self), domain);
 
         self.register(cx, ticket, &name, request)
     }
@@ -285,9 +286,11 @@ impl Manager {
     fn set_secret(&mut self, cx: &mut Context<'_>, partner: &str, secret: [u8; 16]) -> Result<NextStep, Refusal> {
         let partner = self.zones.managed_partner(view!(self), partner)?;
         // Once the domains are partners, the secret is no longer needed.
-        if let Some(dial) = self.interconnect().link(&partner).and_then(|link| link.dial().cloned()) {
+        if let Some(dial) =
+            self.interconnect().relationship(&partner).and_then(|relationship| relationship.dial().cloned())
+        {
             self.zones.set_contact(partner, PartnerContact { secret, ..dial })?;
-            self.zones.link_changed(cx, &mut self.env, view!(self), partner);
+            self.zones.relationship_changed(cx, &mut self.env, view!(self), partner);
             self.contact_planned(cx, None, partner)?;
         }
         Ok(DONE)
@@ -302,12 +305,15 @@ impl Manager {
         domain: DomainKey,
         dial: PartnerContact,
     ) -> Result<NextStep, Refusal> {
-        let known_link = self.interconnect().link(&domain).filter(|link| link.name() == name);
-        let has_asked_before = known_link.and_then(|link| link.dial()).is_some_and(|dial| dial.secret == NO_SECRET);
+        let known_relationship =
+            self.interconnect().relationship(&domain).filter(|relationship| relationship.name() == name);
+        let has_asked_before = known_relationship
+            .and_then(|relationship| relationship.dial())
+            .is_some_and(|dial| dial.secret == NO_SECRET);
         if has_asked_before {
             // The earlier request may have been rejected, so the operator is allowed to repeat it.
             self.zones.set_contact(domain, dial)?;
-            self.zones.link_changed(cx, &mut self.env, view!(self), domain);
+            self.zones.relationship_changed(cx, &mut self.env, view!(self), domain);
         } else {
             self.zones.plan_partner(cx, &mut self.env, view!(self), name, domain, dial)?;
         }
@@ -363,15 +369,15 @@ impl Manager {
         }
 
         if let Some(partner) = partner
-            && self.interconnect().link(&partner).is_some()
+            && self.interconnect().relationship(&partner).is_some()
         {
             if force {
-                self.zones.drop_link(cx, &mut self.env, view!(self), partner);
+                self.zones.drop_relationship(cx, &mut self.env, view!(self), partner);
             } else if self.interconnect().uses_http(&partner) {
                 // Nobody would tell an HTTP partner about the removal, so both sides must have given up their access.
-                self.zones.delete_link(cx, &mut self.env, view!(self), partner, ours)?;
+                self.zones.delete_relationship(cx, &mut self.env, view!(self), partner, ours)?;
             } else {
-                self.zones.end_link(cx, &mut self.env, view!(self), partner, ours)?;
+                self.zones.end_relationship(cx, &mut self.env, view!(self), partner, ours)?;
             }
             // A planned domain or an HTTP partner has no partner record, so nothing is left to remove.
             if self.partners.get_live(&partner).is_none() {

@@ -69,7 +69,8 @@ impl Manager {
             Ok(_) | Err(_) => {
                 // A domain that has ended the partnership would refuse every retry. If it becomes a partner again, its
                 // HELLO starts the next exchange.
-                let has_left = self.interconnect().link(&domain).is_some_and(|link| link.has_left());
+                let has_left =
+                    self.interconnect().relationship(&domain).is_some_and(|relationship| relationship.has_left());
                 if !has_left || exchange.is_outdated {
                     self.federations.retry_sync(cx, &mut self.env, node);
                 }

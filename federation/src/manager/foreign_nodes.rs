@@ -1,4 +1,4 @@
-//! HELLOs to and from *foreign* nodes, which are nodes of other domains, and the consequences for partners and links.
+//! HELLOs to and from *foreign* nodes, which are nodes of other domains, and the consequences for partners and relationships.
 
 use kernel::{NodeId, Time};
 use rear_proto::{
@@ -22,7 +22,10 @@ impl Manager {
             let domain = partner.trust.domain().key;
             let grants_access = partner.is_on() && self.federations.business_ban(&self.partners, &domain).is_none();
             hello.access = Some(if grants_access { Access::Granted } else { Access::Denied });
-            hello.received = self.interconnect().link(&domain).map(|link| Received { last: link.partner_epoch() });
+            hello.received = self
+                .interconnect()
+                .relationship(&domain)
+                .map(|relationship| Received { last: relationship.partner_epoch() });
         } else if self.own_domain.role() == Role::Supernode
             && self.partners.iter().any(|(_, partner)| !partner.is_live() && partner.lists(to))
         {

@@ -114,7 +114,7 @@ impl Manager {
         if self.partners.get_live(&domain).is_none() {
             self.add_partner(cx, domain, name.clone(), trust)?;
         }
-        self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, is_first_use);
+        self.zones.create_relationship(cx, &mut self.env, view!(self), domain, &name, is_first_use);
 
         let Some(digest) = digest else { return Ok(()) };
         if !is_first_use {
@@ -128,7 +128,7 @@ impl Manager {
                 self.invitations.withdraw(cx, &mut self.env, &invitation.name, &invitation.grant);
                 self.pass_loans_to_heir(cx, domain, &invitation.name, name);
                 // No offers are passed: they only serve to check a guarantee, and a loan only sets a limit.
-                // The operator may have deleted the zone. The borrower then sees no offers, and the lender no loan.
+                // The operator may have deleted the zone. The borrower then sees no offers, and the provider no loan.
                 let _ = self.zones.share_loan(cx, &mut self.env, view!(self), domain, terms, &[]);
             }
             Grant::Pool(pool) => {

@@ -1,10 +1,10 @@
 //! Loans: a zone and a limit for one borrower, which an invitation carries until the borrower accepts it.
 //!
 //! ```text
-//! lender    Lend ──► zone, invitation{zone, limit} ──── ACCEPT ──► partner, share ──► grant
+//! provider  Lend ──► zone, invitation{zone, limit} ──── ACCEPT ──► partner, share ──► grant
 //! borrower                        PartnerAccept, Borrow ──┘         follows the shares ──┘
 //! ```
-//! After that, a loan is an ordinary shared zone. A borrower that *follows* the lender registers the lender's zones
+//! After that, a loan is an ordinary shared zone. A borrower that *follows* the provider registers the provider's zones
 //! automatically. If the operator replaces a borrower's key, the next key that joins under the borrower's name is its
 //! *heir*, and gets its loans (see `zones/successions.rs`).
 
@@ -30,7 +30,7 @@ use crate::{
     view::view,
 };
 
-/// The name of a borrower until it joins, unless the lender chooses one.
+/// The name of a borrower until it joins, unless the provider chooses one.
 const GUEST: &str = "guest";
 
 /// The loan of a zone to a partner, or to a domain that has been invited to borrow the zone.
@@ -63,13 +63,14 @@ impl Manager {
     /// Returns the loans of a zone, one for each borrower.
     pub fn loans(&self, zone: &ZoneId) -> Vec<Loan> {
         let mut loans = Vec::new();
-        for (partner, link) in self.interconnect().links() {
-            if link.is_shared(zone) {
+        for (partner, relationship) in self.interconnect().relationships() {
+            if relationship.is_shared(zone) {
                 loans.push(Loan {
-                    borrower: link.name().to_owned(),
-                    limit: link.quota(zone).limit,
+                    borrower: relationship.name().to_owned(),
+                    limit: relationship.quota(zone).limit,
                     is_partner: true,
-                    has_joined: link.is_followed() || link.registration(Role::Provider, zone) == Phase::Registered,
+                    has_joined: relationship.is_followed()
+                        || relationship.registration(Role::Provider, zone) == Phase::Registered,
                     invited_until: None,
                     pool: self.zones.pool_behind(&self.federations, partner, zone),
                 });
@@ -102,7 +103,8 @@ impl Manager {
 
     /// Returns the buyer of each contract that members of pools have in a zone.
     pub fn pool_buyers(&self, zone: &ZoneId) -> Vec<DomainKey> {
-        let members = self.interconnect().links().map(|(key, _)| *key).filter(|key| self.federations.is_of_pool(key));
+        let members =
+            self.interconnect().relationships().map(|(key, _)| *key).filter(|key| self.federations.is_of_pool(key));
         let uses = members.flat_map(|key| self.zones.quota_uses().of(key, zone));
         uses.filter(|(_, used)| used.contract.is_some()).map(|(_, used)| used.partner).collect()
     }
@@ -152,12 +154,12 @@ impl Manager {
         Ok(earlier.unwrap_or(Quota::whole().limit))
     }
 
-    /// Returns the limit that is remembered for a borrower without a loan: in its link, or for the heir of its old key.
+    /// Returns the limit that is remembered for a borrower without a loan: in its relationship, or for the heir of its old key.
     fn earlier_limit(&self, zone: &ZoneId, borrower: &str) -> Option<Resources> {
         if let Some(partner) = self.interconnect().named(borrower)
-            && let Some(link) = self.interconnect().link(&partner)
+            && let Some(relationship) = self.interconnect().relationship(&partner)
         {
-            return Some(link.quota(zone).limit);
+            return Some(relationship.quota(zone).limit);
         }
         self.successions.awaited_heir(borrower)?.limits.get(zone).copied()
     }
@@ -237,10 +239,10 @@ impl Manager {
 
         // A partner whose loan has already ended is a candidate too, for as long as it has contracts in the zone.
         let mut candidates = self.direct_borrowers(zone);
-        for (partner, link) in self.interconnect().links() {
+        for (partner, relationship) in self.interconnect().relationships() {
             let uses_zone = self.zones.quota_uses().of(*partner, zone).next().is_some();
             if uses_zone && self.zones.pool_behind(&self.federations, partner, zone).is_none() {
-                candidates.push(link.name().to_owned());
+                candidates.push(relationship.name().to_owned());
             }
         }
         let mut borrower = choose_borrower(candidates.into_iter(), to)?;
@@ -261,7 +263,7 @@ impl Manager {
         self.zones.withdraw_loan(cx, &mut self.env, view!(self), zone, borrower)
     }
 
-    /// Returns the local name for a borrower that the lender has not named.
+    /// Returns the local name for a borrower that the provider has not named.
     ///
     /// A partner keeps its name. Any other domain gets the name that it has given itself. Returns `None` if that name
     /// is the default one, or isn't free.
@@ -312,9 +314,12 @@ impl Manager {
 
         let old_key = self.zones.managed_partner(view!(self), name)?;
         let is_partner = self.partners.get_live(&old_key).is_some();
-        // A link keeps its quota after a loan has ended, so a borrower can be replaced even then.
-        let link = self.interconnect().link(&old_key).filter(|link| is_partner && link.quotas().contains_key(zone));
-        let Some(link) = link else {
+        // A relationship keeps its quota after a loan has ended, so a borrower can be replaced even then.
+        let relationship = self
+            .interconnect()
+            .relationship(&old_key)
+            .filter(|relationship| is_partner && relationship.quotas().contains_key(zone));
+        let Some(relationship) = relationship else {
             let text = format!(
                 "this machine was never lent to {name}, so there is no loan to move: if `tombolo loans` shows the \
                  loan on another machine, add --node with that machine's name"
@@ -322,9 +327,9 @@ impl Manager {
             return Err(Refusal::new(Code::NotFound, text));
         };
         // The heir gets the command's zone, and every zone that is shared with the borrower by name.
-        let zones = link.shared().filter(|zone| !link.has_only_as_member(zone)).chain([zone]);
-        let limits: BTreeMap<_, _> = zones.map(|zone| (zone.clone(), link.quota(zone).limit)).collect();
-        let name = link.name().to_owned();
+        let zones = relationship.shared().filter(|zone| !relationship.has_only_as_member(zone)).chain([zone]);
+        let limits: BTreeMap<_, _> = zones.map(|zone| (zone.clone(), relationship.quota(zone).limit)).collect();
+        let name = relationship.name().to_owned();
 
         // Force the removal, even if the old key still uses a zone. A forced removal doesn't look at the contracts in
         // use, so none are passed.

@@ -8,7 +8,7 @@ use rear_proto::{Code, Refusal, flavour::Domain, partner::PartnerToken};
 
 use super::{Manager, partnerships::PendingAcceptance};
 use crate::{
-    interconnect::{HttpPartner, HttpRequest, PartnerContact, PartnerLink},
+    interconnect::{HttpPartner, HttpRequest, PartnerContact, Relationship},
     messages::Context,
     partners::{PartnerRequest, is_wanted},
     secrets::NO_SECRET,
@@ -27,9 +27,13 @@ impl Manager {
         ticket: Option<Ticket>,
         domain: DomainKey,
     ) -> Result<(), Refusal> {
-        let Some(link) = self.interconnect().link(&domain).filter(|link| is_wanted(link)) else { return Ok(()) };
-        let Some(PartnerContact { at, secret, message }) = link.dial().cloned() else { return Ok(()) };
-        let name = link.name().to_owned();
+        let Some(relationship) =
+            self.interconnect().relationship(&domain).filter(|relationship| is_wanted(relationship))
+        else {
+            return Ok(());
+        };
+        let Some(PartnerContact { at, secret, message }) = relationship.dial().cloned() else { return Ok(()) };
+        let name = relationship.name().to_owned();
 
         // There is no invitation, so make up a token from the contact details. It is valid until the next attempt.
         let expires = self.partner_requests.begin_request(&mut self.env, cx.now, domain);
@@ -45,8 +49,8 @@ impl Manager {
 
     /// Returns whether this domain still wants a planned domain to become a partner, and still presents `secret` to it.
     pub(super) fn is_awaited(&self, domain: &DomainKey, secret: &[u8; 16]) -> bool {
-        let link = self.interconnect().link(domain).filter(|link| is_wanted(link));
-        link.and_then(PartnerLink::dial).is_some_and(|dial| dial.secret == *secret)
+        let relationship = self.interconnect().relationship(domain).filter(|relationship| is_wanted(relationship));
+        relationship.and_then(Relationship::dial).is_some_and(|dial| dial.secret == *secret)
     }
 
     /// Approves a domain's request to become a partner.
@@ -60,8 +64,8 @@ impl Manager {
         let PartnerRequest { trust, from, credentials, addresses, .. } =
             self.partner_requests.settle(&domain).ok_or(Code::NotFound)?;
         self.add_partner(cx, domain, name.clone(), trust)?;
-        // With `registers` set, the new link also requests access to the partner's zones.
-        self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, true);
+        // With `registers` set, the new relationship also requests access to the partner's zones.
+        self.zones.create_relationship(cx, &mut self.env, view!(self), domain, &name, true);
         self.admit_partner_node(cx, from, &domain, &credentials, addresses);
         self.partner_response(&domain)?;
         Ok(())

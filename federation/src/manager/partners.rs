@@ -103,7 +103,7 @@ impl Manager {
         let is_removed = self.partners.get_live(&domain).is_none();
         if is_removed {
             self.forget_partner_connections(&domain);
-            self.zones.drop_link(cx, &mut self.env, view!(self), domain);
+            self.zones.drop_relationship(cx, &mut self.env, view!(self), domain);
         }
 
         self.partners.reverify_foreign(cx, &mut self.env, &mut self.peers, &self.own_domain, &domain);

@@ -268,8 +268,8 @@ impl Manager {
             self.partners.check_name(&self.own_domain, self.zones.interconnect(), &name, Some(&domain))?;
             self.partners.check_known(&domain, &name)?;
             self.add_partner(cx, domain, name.clone(), trust)?;
-            // With `registers` set, the new link also requests access to the partner's zones.
-            self.zones.create_link(cx, &mut self.env, view!(self), domain, &name, true);
+            // With `registers` set, the new relationship also requests access to the partner's zones.
+            self.zones.create_relationship(cx, &mut self.env, view!(self), domain, &name, true);
             self.invitations.withdraw(cx, &mut self.env, &name, &Grant::Reply(domain));
             if let Some((pool, pool_name)) = pool {
                 self.pools.note_token(token, pool);

@@ -212,6 +212,6 @@ impl Manager {
         }
         self.partners.rename(key, &name);
         self.partner_changed(cx, key);
-        self.zones.rename_link(cx, &mut self.env, view!(self), key, name);
+        self.zones.rename_relationship(cx, &mut self.env, view!(self), key, name);
     }
 }

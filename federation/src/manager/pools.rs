@@ -83,8 +83,8 @@ impl Manager {
         self.free_name_for(cx, pool, &key, &name);
         let name = self.name_for_member(&Domain { key, name });
         self.add_partner(cx, key, name.clone(), trust)?;
-        // With `registers` set, the new link also requests access to the partner's zones.
-        self.zones.create_link(cx, &mut self.env, view!(self), key, &name, true);
+        // With `registers` set, the new relationship also requests access to the partner's zones.
+        self.zones.create_relationship(cx, &mut self.env, view!(self), key, &name, true);
         Ok(())
     }
 
@@ -95,8 +95,8 @@ impl Manager {
     fn name_for_member(&self, Domain { key, name }: &Domain) -> String {
         let id: String = key.to_string().chars().take(12).collect();
         let mut candidates = Vec::new();
-        if let Some(link) = self.interconnect().link(key) {
-            candidates.push(link.name().to_owned());
+        if let Some(relationship) = self.interconnect().relationship(key) {
+            candidates.push(relationship.name().to_owned());
         }
         candidates.push(name.clone());
         candidates.push(format!("{name}-{}", &id[..4]));

@@ -18,11 +18,13 @@ impl Manager {
             Role::Supernode => DomainNames::default(),
             Role::Node | Role::Catalogue => self.reports.combined(&self.peers, &self.own_domain, now),
         };
-        names.others.extend(self.interconnect().links().map(|(_, link)| link.name().to_owned()));
+        names
+            .others
+            .extend(self.interconnect().relationships().map(|(_, relationship)| relationship.name().to_owned()));
         names.others.extend(self.invitations.loans().map(|(invitation, _)| invitation.name.clone()));
         for (domain, partner) in self.partners.live() {
             names.others.insert(partner.name.clone());
-            if self.is_former_lender(domain) {
+            if self.is_former_provider(domain) {
                 names.former.insert(partner.name.clone());
             }
         }
@@ -63,9 +65,10 @@ impl Manager {
     }
 
     /// Returns whether a partner lends nothing any more, because it or this domain has left their pool.
-    pub fn is_former_lender(&self, partner: &DomainKey) -> bool {
-        let link = self.interconnect().link(partner);
-        let lends = link.is_some_and(|link| link.offered().any(|(zone, _)| link.granted(zone).is_some()));
+    pub fn is_former_provider(&self, partner: &DomainKey) -> bool {
+        let relationship = self.interconnect().relationship(partner);
+        let lends = relationship
+            .is_some_and(|relationship| relationship.offered().any(|(zone, _)| relationship.granted(zone).is_some()));
         !lends && self.former_pool(partner).is_some()
     }
 

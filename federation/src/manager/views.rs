@@ -6,7 +6,7 @@ use std::{
 };
 
 use kernel::{ContractId, DomainKey, FederationId, NodeId, Resources, Time};
-use manager_messages::Customer;
+use manager_messages::Borrower;
 use rear_proto::{
     Code, Flavour, Refusal,
     flavour::{Domain, Party},
@@ -171,22 +171,22 @@ impl Manager {
     pub fn introduced_domains(&self) -> Vec<IntroducedDomain> {
         let own_key = self.own_domain.key();
         let mut introduced = Vec::new();
-        for (_, link) in self.interconnect().links() {
-            let Some(statement) = link.partner_statement() else { continue };
+        for (_, relationship) in self.interconnect().relationships() {
+            let Some(statement) = relationship.partner_statement() else { continue };
             for (domain, at) in statement.introductions.named.iter().cloned() {
                 let is_new = Some(domain.key) != own_key && self.partners.get_live(&domain.key).is_none();
                 if is_new {
-                    introduced.push(IntroducedDomain { domain, at, via: link.name().to_owned() });
+                    introduced.push(IntroducedDomain { domain, at, via: relationship.name().to_owned() });
                 }
             }
         }
         introduced
     }
 
-    /// Works out the customer of a sale that this node has stored without one.
+    /// Works out the borrower of a sale that this node has stored without one.
     ///
     /// Returns `None` if the buyer is not a partner's supernode.
-    pub fn customer_behind(&self, buyer: &NodeId, contract: Option<ContractId>) -> Option<Customer> {
+    pub fn borrower_behind(&self, buyer: &NodeId, contract: Option<ContractId>) -> Option<Borrower> {
         let (partner, _) = self.partners.live().find(|(_, partner)| partner.lists(buyer))?;
 
         // A contract belongs to the zone whose quota it uses. Without a contract, assume the zone that lends this
@@ -200,7 +200,7 @@ impl Manager {
         };
 
         let share = zone.and_then(|zone| self.zones.share_of(&self.federations, *partner, zone));
-        Some(share.map_or(Customer::Foreign, Customer::Partner))
+        Some(share.map_or(Borrower::Foreign, Borrower::Partner))
     }
 
     /// Returns the known members by node id, without this node.

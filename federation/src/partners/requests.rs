@@ -25,7 +25,7 @@ use crate::{
     config::Config,
     domain_trust::DomainTrust,
     env::Env,
-    interconnect::{HttpRequest, Interconnect, PartnerLink},
+    interconnect::{HttpRequest, Interconnect, Relationship},
     messages::{CommandResponse, not_a_member},
     peers::limit_addresses,
     secrets::NO_SECRET,
@@ -180,8 +180,8 @@ impl PartnerRequests {
 
     /// Resumes pending requests and registrations at the start.
     pub(crate) fn resume(&self, env: &mut Env, interconnect: &Interconnect, now: Time) {
-        for (domain, link) in interconnect.links() {
-            if is_wanted(link) {
+        for (domain, relationship) in interconnect.relationships() {
+            if is_wanted(relationship) {
                 env.timers.set_later(Timer::Apply(*domain), now, now + Span::secs(1));
             }
         }
@@ -340,6 +340,6 @@ fn refers_to(text: &str, domain: &Domain) -> bool {
 
 /// Returns whether this domain wants a planned domain to become a partner now: it has either requested a partnership,
 /// which needs no secret, or is registering with that domain.
-pub(crate) fn is_wanted(link: &PartnerLink) -> bool {
-    link.dial().is_some_and(|dial| dial.secret == NO_SECRET || link.statement().registers.is_some())
+pub(crate) fn is_wanted(relationship: &Relationship) -> bool {
+    relationship.dial().is_some_and(|dial| dial.secret == NO_SECRET || relationship.statement().registers.is_some())
 }

@@ -1,4 +1,4 @@
-//! The operator's commands for zones and partner links, at a supernode.
+//! The operator's commands for zones and relationships, at a supernode.
 //!
 //! The argument `ours` is the list of contracts that this node has bought from partners. Such contracts block the
 //! commands that would take their zone away.
@@ -12,7 +12,7 @@ use rear_proto::{
     partner::PartnerToken,
 };
 
-use super::{Zones, links::run_number, waiting::AwaitedEvent};
+use super::{Zones, relationships::run_number, waiting::AwaitedEvent};
 use crate::{
     commands::CommandResult,
     env::Env,
@@ -55,7 +55,7 @@ impl ContractLookup for RunningContracts<'_> {
 pub(crate) enum NextStep {
     /// The command is finished.
     Done(CommandResult),
-    /// The operator waits until this event has happened in the link to this partner.
+    /// The operator waits until this event has happened in the relationship with this partner.
     Wait(DomainKey, AwaitedEvent),
     /// The operator gets the result when the other nodes have responded.
     Meet,
@@ -90,8 +90,8 @@ impl Zones {
         description: Box<Description>,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, &partner)?;
-        self.interconnect.link_mut(&partner)?.planned_description = Some(description);
-        self.link_changed(cx, env, view, partner);
+        self.interconnect.relationship_mut(&partner)?.planned_description = Some(description);
+        self.relationship_changed(cx, env, view, partner);
         Ok(DONE)
     }
 
@@ -109,7 +109,7 @@ impl Zones {
         if self.access_phase(&partner) != Phase::Deregistering {
             let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
             self.interconnect.deregister(&partner, &contracts)?;
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
         }
         Ok(NextStep::Wait(partner, AwaitedEvent::Deregistered))
     }
@@ -139,8 +139,8 @@ impl Zones {
         let partner = self.managed_partner(view, &partner)?;
         let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
         let result = self.interconnect.unshare_all(&partner, &contracts);
-        // The link changes even if the command is refused, because the unused zones are unshared anyway.
-        self.link_changed(cx, env, view, partner);
+        // The relationship changes even if the command is refused, because the unused zones are unshared anyway.
+        self.relationship_changed(cx, env, view, partner);
         result?;
         self.send_zone_change(cx, env, view, partner)
     }
@@ -175,7 +175,7 @@ impl Zones {
         // If the partner has not answered an earlier request yet, the operator waits for that one.
         if self.zone_phase(&partner, &zone) != Phase::Registering {
             self.interconnect.register_zone(&zone, &partner, request)?;
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
         }
         Ok(NextStep::Wait(partner, AwaitedEvent::Zone(zone)))
     }
@@ -194,13 +194,13 @@ impl Zones {
         if self.zone_phase(&partner, &zone) != Phase::Deregistering {
             let contracts = RunningContracts { ours, quota_uses: &self.quota_uses };
             self.interconnect.deregister_zone(&zone, &partner, &contracts)?;
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
         }
         Ok(NextStep::Wait(partner, AwaitedEvent::NoZone(zone)))
     }
 
-    /// Deletes the link to a partner, if nothing is left between the two domains.
-    pub(crate) fn delete_link(
+    /// Deletes the relationship with a partner, if nothing is left between the two domains.
+    pub(crate) fn delete_relationship(
         &mut self,
         cx: &mut Context<'_>,
         env: &mut Env,
@@ -209,7 +209,7 @@ impl Zones {
         ours: OwnContracts,
     ) -> Result<(), Refusal> {
         self.interconnect.delete(&partner, &RunningContracts { ours, quota_uses: &self.quota_uses })?;
-        self.link_removed(cx, env, view, &partner);
+        self.relationship_removed(cx, env, view, &partner);
         Ok(())
     }
 
@@ -285,7 +285,7 @@ impl Zones {
 
         self.interconnect.plan(domain, name, run_number(cx.now))?;
         self.interconnect.dial(&domain, Some(dial))?;
-        self.link_changed(cx, env, view, domain);
+        self.relationship_changed(cx, env, view, domain);
         Ok(DONE)
     }
 
@@ -302,20 +302,20 @@ impl Zones {
         view.partners.check_name(view.own_domain, &self.interconnect, &local_name(name), Some(&domain))?;
         self.interconnect.plan(domain, name, run_number(cx.now))?;
         if let Err(error) = self.interconnect.web(&domain, web) {
-            // Undo the plan, so that a refused command leaves no link behind.
-            self.interconnect.drop_link(&domain);
+            // Undo the plan, so that a refused command leaves no relationship behind.
+            self.interconnect.drop_relationship(&domain);
             return Err(error.into());
         }
-        self.link_changed(cx, env, view, domain);
+        self.relationship_changed(cx, env, view, domain);
         Ok(())
     }
 
-    /// Changes how to reach a planned domain. The caller must call `link_changed` afterwards.
+    /// Changes how to reach a planned domain. The caller must call `relationship_changed` afterwards.
     pub(crate) fn set_contact(&mut self, domain: DomainKey, contact: PartnerContact) -> Result<(), CommandError> {
         self.interconnect.dial(&domain, Some(contact))
     }
 
-    /// Changes how to reach an HTTP partner. The caller must call `link_changed` afterwards.
+    /// Changes how to reach an HTTP partner. The caller must call `relationship_changed` afterwards.
     pub(crate) fn set_http_contact(&mut self, domain: DomainKey, web: HttpPartner) -> Result<(), CommandError> {
         self.interconnect.web(&domain, web)
     }
@@ -333,7 +333,7 @@ impl Zones {
         request: ZoneRequestNumber,
     ) -> Result<bool, Refusal> {
         let is_partner = view.partners.get_live(&partner).is_some();
-        let dial = self.interconnect.link(&partner).and_then(|link| link.dial().cloned());
+        let dial = self.interconnect.relationship(&partner).and_then(|relationship| relationship.dial().cloned());
         if dial.as_ref().is_some_and(|dial| dial.secret == NO_SECRET) {
             let text = format!("{name} has not approved the partnership request yet");
             return Err(Refusal::new(Code::Unavailable, text));
@@ -351,7 +351,7 @@ impl Zones {
         // If the partner has not confirmed an earlier request yet, the operator waits for that one.
         if self.access_phase(&partner) != Phase::Registering {
             self.interconnect.register(&partner, request)?;
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
         }
         Ok(dial.is_some() && !is_partner)
     }
@@ -369,7 +369,8 @@ impl Zones {
         change: impl FnOnce(HttpPartner) -> HttpPartner,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(view, name)?;
-        let Some(web) = self.interconnect.link(&partner).and_then(|link| link.web().cloned()) else {
+        let Some(web) = self.interconnect.relationship(&partner).and_then(|relationship| relationship.web().cloned())
+        else {
             let text = format!("partner {name} does not use HTTP and has no {what}");
             return Err(Refusal::new(Code::Malformed, text));
         };
@@ -378,7 +379,7 @@ impl Zones {
         // The change may have fixed the cause of earlier failures, so try again without the usual pause.
         self.reset_failures(&partner);
         self.forget_connection_trouble(&partner);
-        self.link_changed(cx, env, view, partner);
+        self.relationship_changed(cx, env, view, partner);
         Ok(DONE)
     }
 
@@ -401,9 +402,9 @@ impl Zones {
 
         self.interconnect.describe(federator);
         self.keep_federator(cx);
-        let partners: Vec<DomainKey> = self.interconnect.links().map(|(partner, _)| *partner).collect();
+        let partners: Vec<DomainKey> = self.interconnect.relationships().map(|(partner, _)| *partner).collect();
         for partner in partners {
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
         }
         Ok(DONE)
     }
@@ -426,29 +427,33 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) -> Result<NextStep, Refusal> {
-        self.link_changed(cx, env, view, partner);
+        self.relationship_changed(cx, env, view, partner);
         let can_be_told = view.partners.get_live(&partner).is_some() || self.interconnect.uses_http(&partner);
         if can_be_told { Ok(NextStep::Wait(partner, AwaitedEvent::Acknowledged)) } else { Ok(DONE) }
     }
 
     /// Returns the phase of this domain's access to a partner's zones.
     fn access_phase(&self, partner: &DomainKey) -> Phase {
-        self.interconnect.link(partner).map_or(Phase::Planned, |link| link.federation(Role::Consumer))
+        self.interconnect
+            .relationship(partner)
+            .map_or(Phase::Planned, |relationship| relationship.federation(Role::Borrower))
     }
 
     /// Returns the phase of this domain's registration of a partner's zone.
     fn zone_phase(&self, partner: &DomainKey, zone: &ZoneId) -> Phase {
-        self.interconnect.link(partner).map_or(Phase::Planned, |link| link.registration(Role::Consumer, zone))
+        self.interconnect
+            .relationship(partner)
+            .map_or(Phase::Planned, |relationship| relationship.registration(Role::Borrower, zone))
     }
 
     /// Returns the partner with this name, if the two domains have connected over the protocol between nodes.
     pub(crate) fn connected_partner(&self, partners: &Partners, name: &str) -> Result<DomainKey, Refusal> {
-        // `find` doesn't know the partners that only have a link, and would claim that they don't exist.
+        // `find` doesn't know the partners that only have a relationship, and would claim that they don't exist.
         if let Some(domain) = self.interconnect.named(name)
             && partners.get_live(&domain).is_none()
-            && let Some(link) = self.interconnect.link(&domain)
+            && let Some(relationship) = self.interconnect.relationship(&domain)
         {
-            let why = if link.web().is_some() { "uses HTTP and has no nodes" } else { "has not connected yet" };
+            let why = if relationship.web().is_some() { "uses HTTP and has no nodes" } else { "has not connected yet" };
             return Err(Refusal::new(Code::Unavailable, format!("partner {name} {why}")));
         }
         partners.find(name)
@@ -461,15 +466,15 @@ impl Zones {
         }
         let domain = view.partners.find(name)?;
         view.replicas.check_home(view.own_domain, &self.interconnect, &domain)?;
-        if self.interconnect.link(&domain).is_none() {
+        if self.interconnect.relationship(&domain).is_none() {
             let text = format!("partner {name} is managed by another supernode, which this one has not heard from yet");
             return Err(Refusal::new(Code::Unavailable, text));
         }
         Ok(domain)
     }
 
-    /// Deletes the link to a partner, unless either side has registered or uses a zone.
-    pub(crate) fn end_link(
+    /// Deletes the relationship with a partner, unless either side has registered or uses a zone.
+    pub(crate) fn end_relationship(
         &mut self,
         cx: &mut Context<'_>,
         env: &mut Env,
@@ -477,8 +482,8 @@ impl Zones {
         partner: DomainKey,
         ours: OwnContracts,
     ) -> Result<(), Refusal> {
-        self.interconnect.end_partnership_link(&partner, &RunningContracts { ours, quota_uses: &self.quota_uses })?;
-        self.link_removed(cx, env, view, &partner);
+        self.interconnect.end_partnership(&partner, &RunningContracts { ours, quota_uses: &self.quota_uses })?;
+        self.relationship_removed(cx, env, view, &partner);
         Ok(())
     }
 }

@@ -102,7 +102,7 @@ impl Zones {
         let mut shares = self.federation_shares.clone();
         shares.retain(|(_, federation), _| view.federations.takes_part(federation));
         self.set_federation_shares(cx, env, view, shares);
-        self.update_members_links(cx, env, view);
+        self.update_members_relationships(cx, env, view);
     }
 
     /// Stores the shares and applies them to all partners, if they have changed.
@@ -131,22 +131,29 @@ impl Zones {
         }
 
         self.schedule_update(env, view, cx.now, None);
-        self.update_members_links(cx, env, view);
+        self.update_members_relationships(cx, env, view);
     }
 
-    /// Applies the shares to the links of all partners, and passes on the links that this changes.
-    fn update_members_links(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>) {
-        let old_numbers: Vec<_> =
-            self.interconnect.links().map(|(partner, link)| (*partner, link.statement().number)).collect();
+    /// Applies the shares to the relationships of all partners, and passes on the relationships that this changes.
+    fn update_members_relationships(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>) {
+        let old_numbers: Vec<_> = self
+            .interconnect
+            .relationships()
+            .map(|(partner, relationship)| (*partner, relationship.statement().number))
+            .collect();
         for (partner, old_number) in old_numbers {
             self.apply_federation_shares(cx, env, view, &partner);
-            if self.interconnect.link(&partner).is_some_and(|link| link.statement().number != old_number) {
-                self.link_changed(cx, env, view, partner);
+            if self
+                .interconnect
+                .relationship(&partner)
+                .is_some_and(|relationship| relationship.statement().number != old_number)
+            {
+                self.relationship_changed(cx, env, view, partner);
             }
         }
     }
 
-    /// Brings the link to a partner in line with the federations of both domains: updates the zones that the partner
+    /// Brings the relationship with a partner in line with the federations of both domains: updates the zones that the partner
     /// gets, and registers or gives up the zones that the partner offers.
     pub(super) fn apply_federation_shares(
         &mut self,
@@ -181,8 +188,8 @@ impl Zones {
         }
 
         let has_left = !is_fellow_member && view.federations.is_of_pool(partner);
-        if let Ok(link) = self.interconnect.link_mut(partner) {
-            link.follow_federation_zones(is_fellow_member, has_left, || ZoneRequestNumber(env.rng.bytes()));
+        if let Ok(relationship) = self.interconnect.relationship_mut(partner) {
+            relationship.follow_federation_zones(is_fellow_member, has_left, || ZoneRequestNumber(env.rng.bytes()));
         }
     }
 }

@@ -102,8 +102,8 @@ impl Zones {
             return Ok(());
         }
 
-        let old_guarantee = match self.interconnect.link(partner) {
-            Some(link) if link.is_shared(zone) => link.quota(zone).guaranteed,
+        let old_guarantee = match self.interconnect.relationship(partner) {
+            Some(relationship) if relationship.is_shared(zone) => relationship.quota(zone).guaranteed,
             Some(_) | None => Resources::default(),
         };
         let left = self.guarantees(view, offers.iter(), Some((partner, zone))).available_in(zone);
@@ -147,13 +147,20 @@ impl Zones {
     /// Returns the quotas in all shared zones, at this supernode and at the others. A quota's guarantee may be zero.
     fn all_guarantees<'a>(&'a self, view: DomainView<'a>) -> impl Iterator<Item = Guarantee<'a>> {
         let mut guarantees = Vec::new();
-        for (partner, link) in self.interconnect.links().filter(|(_, link)| !link.has_left()) {
-            for zone in link.shared() {
-                guarantees.push(Guarantee { partner: *partner, name: link.name(), zone, quota: link.quota(zone) });
+        for (partner, relationship) in
+            self.interconnect.relationships().filter(|(_, relationship)| !relationship.has_left())
+        {
+            for zone in relationship.shared() {
+                guarantees.push(Guarantee {
+                    partner: *partner,
+                    name: relationship.name(),
+                    zone,
+                    quota: relationship.quota(zone),
+                });
             }
         }
-        for replica in view.replicas.links(view.own_domain) {
-            // A link keeps the quota of a zone that is no longer shared.
+        for replica in view.replicas.relationships(view.own_domain) {
+            // A relationship keeps the quota of a zone that is no longer shared.
             for (zone, quota) in replica.quotas.iter().filter(|(zone, _)| replica.ours.shares.contains_key(*zone)) {
                 guarantees.push(Guarantee {
                     partner: replica.partner,

@@ -9,7 +9,7 @@ use rear_proto::{Code, Refusal};
 use super::Zones;
 use crate::{
     env::Env,
-    interconnect::{HttpPartner, PartnerLink, PresentedCertificate, RenewalProof},
+    interconnect::{HttpPartner, PresentedCertificate, Relationship, RenewalProof},
     messages::Context,
     view::DomainView,
 };
@@ -32,7 +32,7 @@ impl Zones {
         let Some(web) = self.web_mut(&partner) else { return };
         let is_new = web.learn(first);
         if is_new {
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
             self.mark_namesakes(cx, env, view, partner);
         }
     }
@@ -74,7 +74,7 @@ impl Zones {
 
         web.renew(next, proof, overlap_end);
         self.try_again(env, cx.now, partner);
-        self.link_changed(cx, env, view, partner);
+        self.relationship_changed(cx, env, view, partner);
         Ok(())
     }
 
@@ -86,22 +86,22 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) {
-        let Some(web) = self.interconnect.link(&partner).and_then(PartnerLink::web) else { return };
+        let Some(web) = self.interconnect.relationship(&partner).and_then(Relationship::web) else { return };
         let Some(names) = names_of(web) else { return };
 
         // This list includes the partner itself.
         let namesakes_here: Vec<DomainKey> = self
             .interconnect
-            .links()
-            .filter(|(_, link)| link.web().and_then(names_of) == Some(names))
+            .relationships()
+            .filter(|(_, relationship)| relationship.web().and_then(names_of) == Some(names))
             .map(|(key, _)| *key)
             .collect();
         let has_namesake = namesakes_here.len() > 1
             || view
                 .replicas
-                .links(view.own_domain)
-                .filter(|link| link.partner != partner)
-                .filter_map(|link| link.web.clone().map(HttpPartner::from))
+                .relationships(view.own_domain)
+                .filter(|relationship| relationship.partner != partner)
+                .filter_map(|relationship| relationship.web.clone().map(HttpPartner::from))
                 .any(|other| names_of(&other) == Some(names));
         if !has_namesake {
             return;
@@ -111,13 +111,13 @@ impl Zones {
             let Some(web) = self.web_mut(&namesake) else { continue };
             let is_news = web.share_names();
             if is_news {
-                self.link_changed(cx, env, view, namesake);
+                self.relationship_changed(cx, env, view, namesake);
             }
         }
     }
 
     fn web_mut(&mut self, partner: &DomainKey) -> Option<&mut HttpPartner> {
-        self.interconnect.link_mut(partner).ok()?.web.as_mut()
+        self.interconnect.relationship_mut(partner).ok()?.web.as_mut()
     }
 }
 

@@ -42,14 +42,14 @@ pub(super) struct Attempt {
 impl Zones {
     /// Returns the news for a partner, or `None` if the partner doesn't use HTTP, is only planned, or is up to date.
     fn news_for(&self, partner: DomainKey) -> Option<Notification> {
-        let link = self.interconnect.link(&partner).filter(|link| link.has_begun())?;
+        let relationship = self.interconnect.relationship(&partner).filter(|relationship| relationship.has_begun())?;
         Some(Notification {
             partner,
-            web: link.web()?.clone(),
-            ours: link.pending_statement()?.clone(),
+            web: relationship.web()?.clone(),
+            ours: relationship.pending_statement()?.clone(),
             own: self.interconnect.federator()?.clone(),
-            name: link.name().to_owned(),
-            theirs: link.theirs().cloned(),
+            name: relationship.name().to_owned(),
+            theirs: relationship.theirs().cloned(),
         })
     }
 
@@ -73,7 +73,7 @@ impl Zones {
 
     /// Sets the timers for the news of all partners.
     pub(super) fn plan_notifications(&mut self, env: &mut Env, now: Time) {
-        let partners: Vec<DomainKey> = self.interconnect.links().map(|(partner, _)| *partner).collect();
+        let partners: Vec<DomainKey> = self.interconnect.relationships().map(|(partner, _)| *partner).collect();
         for partner in partners {
             self.plan_notification(env, now, partner);
         }
@@ -99,7 +99,7 @@ impl Zones {
     ) -> Result<CommandResponse, Refusal> {
         // A request to become a partner comes from a stranger. All other reports must be about an HTTP partner.
         let is_request = matches!(report, GatewayReport::Requested(_));
-        if !is_request && self.interconnect.link_mut(&partner)?.web().is_none() {
+        if !is_request && self.interconnect.relationship_mut(&partner)?.web().is_none() {
             return Err(Code::NotAMember.into());
         }
 
@@ -166,10 +166,10 @@ impl Zones {
             self.delivery(partner).invalid_message = None;
         }
 
-        let link = self.interconnect.link_mut(&partner)?;
-        let applied = messages.into_iter().try_for_each(|message| link.apply_http_message(message));
-        // The messages before a refused one have been applied, so the link may have changed in either case.
-        self.link_changed(cx, env, view, partner);
+        let relationship = self.interconnect.relationship_mut(&partner)?;
+        let applied = messages.into_iter().try_for_each(|message| relationship.apply_http_message(message));
+        // The messages before a refused one have been applied, so the relationship may have changed in either case.
+        self.relationship_changed(cx, env, view, partner);
         Ok(applied?)
     }
 
@@ -193,8 +193,8 @@ impl Zones {
         match result {
             Ok(()) => {
                 self.reset_failures(&partner);
-                self.interconnect.link_mut(&partner)?.acknowledged(number);
-                self.link_changed(cx, env, view, partner);
+                self.interconnect.relationship_mut(&partner)?.acknowledged(number);
+                self.relationship_changed(cx, env, view, partner);
             }
             Err(why) => {
                 self.record_failure(cx.now, partner, why);

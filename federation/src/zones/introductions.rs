@@ -11,7 +11,7 @@ use rear_proto::{
 
 use super::Zones;
 use crate::{
-    env::Env, federations::with_best_addresses, interconnect::PartnerLink, messages::Context, view::DomainView,
+    env::Env, federations::with_best_addresses, interconnect::Relationship, messages::Context, view::DomainView,
 };
 
 impl Zones {
@@ -24,7 +24,7 @@ impl Zones {
         }
 
         let willing =
-            view.partners.live().filter(|(domain, _)| self.interconnect.link(domain).is_some_and(may_be_named));
+            view.partners.live().filter(|(domain, _)| self.interconnect.relationship(domain).is_some_and(may_be_named));
         Some(willing.filter_map(|(domain, partner)| {
             let supernodes = view.partners.supernodes_of(view.own_domain, domain, partner);
             let dialable = supernodes.into_iter().find(|party| !party.addresses.is_empty())?;
@@ -36,7 +36,7 @@ impl Zones {
     pub(super) fn introductions(&self, view: DomainView<'_>, to: &DomainKey) -> Introductions {
         // A partner only learns of the others if it allows them to learn of it.
         let mut named = Vec::new();
-        if self.interconnect.link(to).is_some_and(may_be_named)
+        if self.interconnect.relationship(to).is_some_and(may_be_named)
             && let Some(others) = self.introducible(view)
         {
             named = with_best_addresses(others.filter(|(domain, _)| domain.key != *to).collect());
@@ -68,17 +68,21 @@ impl Zones {
         is_concerned: impl Fn(&DomainKey) -> bool,
     ) {
         let partners: Vec<DomainKey> =
-            self.interconnect.links().map(|(domain, _)| *domain).filter(is_concerned).collect();
+            self.interconnect.relationships().map(|(domain, _)| *domain).filter(is_concerned).collect();
         for domain in partners {
             let introductions = self.introductions(view, &domain);
-            if self.interconnect.link(&domain).is_some_and(|link| link.statement().introductions != introductions) {
-                self.link_changed(cx, env, view, domain);
+            if self
+                .interconnect
+                .relationship(&domain)
+                .is_some_and(|relationship| relationship.statement().introductions != introductions)
+            {
+                self.relationship_changed(cx, env, view, domain);
             }
         }
     }
 }
 
 /// Returns whether a partner allows this domain to introduce it to others.
-pub(super) fn may_be_named(link: &PartnerLink) -> bool {
-    link.partner_statement().is_some_and(|theirs| theirs.introductions.may_be_named)
+pub(super) fn may_be_named(relationship: &Relationship) -> bool {
+    relationship.partner_statement().is_some_and(|theirs| theirs.introductions.may_be_named)
 }

@@ -21,8 +21,8 @@ use crate::{
 impl Zones {
     /// Counts the entries of `buyers` with whom a zone is no longer shared.
     pub fn count_unshared(&self, buyers: &[DomainKey], zone: &ZoneId) -> usize {
-        let links = buyers.iter().filter_map(|buyer| self.interconnect.link(buyer));
-        links.filter(|link| !link.is_shared(zone)).count()
+        let relationships = buyers.iter().filter_map(|buyer| self.interconnect.relationship(buyer));
+        relationships.filter(|relationship| !relationship.is_shared(zone)).count()
     }
 
     /// Returns the limit that each member of a pool has in a zone.
@@ -76,10 +76,10 @@ impl Zones {
         zone: &ZoneId,
         borrower: String,
     ) -> Result<Vec<Obstacle>, Refusal> {
-        // A borrower that was only invited has no link yet.
+        // A borrower that was only invited has no relationship yet.
         let Some(partner) = self.interconnect.named(&borrower) else { return Ok(Vec::new()) };
         self.interconnect.withdraw(zone, &partner)?;
-        self.link_changed(cx, env, view, partner);
+        self.relationship_changed(cx, env, view, partner);
 
         let contracts = self.quota_uses.of(partner, zone).map(|(contract, _)| Obstacle::Contract {
             by: Side::Theirs,
@@ -101,10 +101,11 @@ impl Zones {
         LoanTerms { zone, limit, .. }: &LoanTerms,
         offers: &[Arc<Flavour>],
     ) -> Result<(), Refusal> {
-        let old_quota = self.interconnect.link(&partner).map_or_else(Quota::whole, |link| link.quota(zone));
+        let old_quota =
+            self.interconnect.relationship(&partner).map_or_else(Quota::whole, |relationship| relationship.quota(zone));
         let quota = Quota { limit: *limit, ..old_quota };
         self.share_with_quota(view, zone, quota, &partner, offers)?;
-        self.link_changed(cx, env, view, partner);
+        self.relationship_changed(cx, env, view, partner);
         Ok(())
     }
 
@@ -119,10 +120,13 @@ impl Zones {
         offers: &[Arc<Flavour>],
     ) -> Result<(), Refusal> {
         let is_through_pool = self.pool_behind(view.federations, partner, zone).is_some()
-            || self.interconnect.link(partner).is_some_and(|link| link.has_own_quota_as_member(zone));
+            || self
+                .interconnect
+                .relationship(partner)
+                .is_some_and(|relationship| relationship.has_own_quota_as_member(zone));
         self.share_zones(view, &[(zone.clone(), Some(quota))], partner, offers)?;
         if is_through_pool {
-            self.interconnect.link_mut(partner)?.tie_to_membership(zone);
+            self.interconnect.relationship_mut(partner)?.tie_to_membership(zone);
         }
         Ok(())
     }
@@ -135,15 +139,15 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) -> Result<(), Refusal> {
-        self.interconnect.link_mut(&partner)?.start_following();
-        self.link_changed(cx, env, view, partner);
+        self.interconnect.relationship_mut(&partner)?.start_following();
+        self.relationship_changed(cx, env, view, partner);
         Ok(())
     }
 
     /// Returns the name of the pool through which a partner has a zone, unless the zone is also shared with the partner
     /// by name.
     pub(crate) fn pool_behind(&self, federations: &Federations, partner: &DomainKey, zone: &ZoneId) -> Option<String> {
-        if !self.interconnect.link(partner)?.has_only_as_member(zone) {
+        if !self.interconnect.relationship(partner)?.has_only_as_member(zone) {
             return None;
         }
 
@@ -184,8 +188,8 @@ impl Zones {
             }
         }
 
-        // Otherwise, the home is the supernode that manages the links to the members.
-        let manages_members = pool.members.keys().any(|key| self.interconnect.link(key).is_some());
+        // Otherwise, the home is the supernode that manages the relationships with the members.
+        let manages_members = pool.members.keys().any(|key| self.interconnect.relationship(key).is_some());
         if home.is_none() && !manages_members {
             home = pool.members.keys().find_map(|key| view.replicas.supernode_of(view.own_domain, key));
         }

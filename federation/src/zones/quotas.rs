@@ -134,8 +134,8 @@ impl Zones {
 
     /// Returns a partner's quota in a zone, or `None` if the partner can't see the zone.
     fn quota(&self, partner: &DomainKey, zone: &ZoneId) -> Option<Quota> {
-        let link = self.interconnect.link(partner)?;
-        if link.is_visible(zone) { Some(link.quota(zone)) } else { None }
+        let relationship = self.interconnect.relationship(partner)?;
+        if relationship.is_visible(zone) { Some(relationship.quota(zone)) } else { None }
     }
 
     /// Records the contract that an order has led to.
@@ -151,8 +151,10 @@ impl Zones {
         keep_quota_use(cx, order, Some(&quota_use));
 
         // A member of a pool may have lost the zone between its reservation and its purchase.
-        let has_lost_zone =
-            self.interconnect.link(&quota_use.partner).is_some_and(|link| !link.is_shared(&quota_use.zone));
+        let has_lost_zone = self
+            .interconnect
+            .relationship(&quota_use.partner)
+            .is_some_and(|relationship| !relationship.is_shared(&quota_use.zone));
         if has_lost_zone && federations.is_of_pool(&quota_use.partner) {
             cx.emit(Effect::Rear(manager_messages::ToRear::EndSale { contract }));
         }
@@ -173,10 +175,12 @@ impl Zones {
         let Some(quota_use) = self.quota_uses.remove(&order) else { return };
         keep_quota_use(cx, order, None);
 
-        let link = self.interconnect.link(&quota_use.partner);
+        let relationship = self.interconnect.relationship(&quota_use.partner);
         // If the partner has deregistered the zone, its grant ends together with its last contract there.
-        if link.is_some_and(|link| link.registration(Role::Provider, &quota_use.zone) == Phase::Deregistering) {
-            self.link_changed(cx, env, view, quota_use.partner);
+        if relationship.is_some_and(|relationship| {
+            relationship.registration(Role::Provider, &quota_use.zone) == Phase::Deregistering
+        }) {
+            self.relationship_changed(cx, env, view, quota_use.partner);
         } else {
             self.update_visible_zones(cx, view);
         }
@@ -212,12 +216,13 @@ impl Zones {
     fn open_zone(&self, id: &ZoneId, zone: &Zone) -> Option<OpenZone> {
         let mut viewers = BTreeMap::new();
         let mut is_guarded = false;
-        for (partner, link) in self.interconnect.links() {
-            let is_shown = link.is_visible(id) || (Bug::ShowUnregistered.is_active() && link.is_shared(id));
+        for (partner, relationship) in self.interconnect.relationships() {
+            let is_shown =
+                relationship.is_visible(id) || (Bug::ShowUnregistered.is_active() && relationship.is_shared(id));
             if !is_shown {
                 continue;
             }
-            let quota = link.quota(id);
+            let quota = relationship.quota(id);
             let taken = self.quota_uses.kept(*partner, id);
             let terms = ZoneTerms {
                 supernode: None,

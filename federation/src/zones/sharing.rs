@@ -9,7 +9,7 @@ use rear_proto::{
 };
 
 use super::Zones;
-use crate::{env::Env, interconnect::PartnerLink, messages::Context, view::DomainView};
+use crate::{env::Env, interconnect::Relationship, messages::Context, view::DomainView};
 
 impl Zones {
     /// Shares zones with a partner, each with its quota. If any of the quotas is refused, no zone is shared.
@@ -33,15 +33,15 @@ impl Zones {
             }
             if let Some(quota) = quota {
                 self.check_guarantee(view, zone, partner, quota, offers)?;
-            } else if let Some(link) = self.interconnect.link(partner) {
-                self.check_guarantee(view, zone, partner, &link.quota(zone), offers)?;
+            } else if let Some(relationship) = self.interconnect.relationship(partner) {
+                self.check_guarantee(view, zone, partner, &relationship.quota(zone), offers)?;
             }
         }
 
         for (zone, quota) in zones {
             self.interconnect.share(zone, partner)?;
             if let Some(quota) = quota {
-                self.interconnect.link_mut(partner)?.set_quota(zone, quota.clone());
+                self.interconnect.relationship_mut(partner)?.set_quota(zone, quota.clone());
             }
         }
         Ok(())
@@ -57,19 +57,19 @@ impl Zones {
         limit: Option<&Resources>,
         offers: &[Arc<Flavour>],
     ) -> Result<(), Refusal> {
-        let link = self.interconnect.link_mut(partner)?.clone();
+        let relationship = self.interconnect.relationship_mut(partner)?.clone();
         let mut zones = Vec::new();
         for (zone, _) in self.interconnect.zones() {
-            let quota = limit.map(|limit| Quota { limit: *limit, ..link.quota(zone) });
+            let quota = limit.map(|limit| Quota { limit: *limit, ..relationship.quota(zone) });
             zones.push((zone.clone(), quota));
         }
         self.share_zones(view, &zones, partner, offers)?;
 
         let future_quota = match limit {
             Some(limit) => Quota { limit: *limit, ..Quota::whole() },
-            None => link.shares_all().unwrap_or_else(Quota::whole),
+            None => relationship.shares_all().unwrap_or_else(Quota::whole),
         };
-        self.interconnect.link_mut(partner)?.set_shares_all(Some(&future_quota));
+        self.interconnect.relationship_mut(partner)?.set_shares_all(Some(&future_quota));
         Ok(())
     }
 
@@ -81,17 +81,19 @@ impl Zones {
         view: DomainView<'_>,
         zones: &[ZoneId],
     ) {
-        let partners: Vec<DomainKey> = self.interconnect.links().map(|(partner, _)| *partner).collect();
+        let partners: Vec<DomainKey> = self.interconnect.relationships().map(|(partner, _)| *partner).collect();
         for partner in partners {
             if self.share_if_all(view, zones, &partner) {
-                self.link_changed(cx, env, view, partner);
+                self.relationship_changed(cx, env, view, partner);
             }
         }
     }
 
     /// Shares zones with a partner if that partner gets all zones. Returns whether the zones were shared.
     pub(super) fn share_if_all(&mut self, view: DomainView<'_>, zones: &[ZoneId], partner: &DomainKey) -> bool {
-        let Some(quota) = self.interconnect.link(partner).and_then(PartnerLink::shares_all) else { return false };
+        let Some(quota) = self.interconnect.relationship(partner).and_then(Relationship::shares_all) else {
+            return false;
+        };
         let zones: Vec<_> = zones.iter().map(|zone| (zone.clone(), Some(quota.clone()))).collect();
         // The quota for future zones has no guarantee, so it can't be refused, and needs no offers to be checked
         // against.

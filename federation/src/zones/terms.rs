@@ -25,19 +25,26 @@ impl Zones {
     fn loan_phase(&self, replicas: &Replicas, partner: &DomainKey) -> Option<LoanPhase> {
         // `None` is less than `Ended`, which is less than `Active`, so one active loan outweighs all that have ended.
         let mut phase = None;
-        if let Some(link) = self.interconnect.link(partner) {
+        if let Some(relationship) = self.interconnect.relationship(partner) {
             for (id, zone) in self.interconnect.zones() {
-                phase = phase.max(zone_loan_phase(zone, link.is_shared(id), link.quotas().contains_key(id)));
+                phase = phase.max(zone_loan_phase(
+                    zone,
+                    relationship.is_shared(id),
+                    relationship.quotas().contains_key(id),
+                ));
             }
         }
 
         // This includes the loans of a removed supernode, which count until another supernode takes its place.
         for replica in replicas.all() {
-            let Some(link) = replica.links.get(partner) else { continue };
+            let Some(relationship) = replica.relationships.get(partner) else { continue };
             for zone in &replica.state.zones {
                 let id = &zone.info.id;
-                phase =
-                    phase.max(zone_loan_phase(zone, link.ours.shares.contains_key(id), link.quotas.contains_key(id)));
+                phase = phase.max(zone_loan_phase(
+                    zone,
+                    relationship.ours.shares.contains_key(id),
+                    relationship.quotas.contains_key(id),
+                ));
             }
         }
         phase
@@ -45,13 +52,13 @@ impl Zones {
 
     /// Returns a partner's terms in a zone, or `None` if this supernode doesn't manage both the partner and the zone.
     pub(crate) fn share_of(&self, federations: &Federations, partner: DomainKey, id: &ZoneId) -> Option<Share> {
-        let link = self.interconnect.link(&partner)?;
+        let relationship = self.interconnect.relationship(&partner)?;
         let zone = self.interconnect.zone(id)?;
         // A machine's zone is a loan if the partner has it by name or through a pool, but not through another
         // federation.
         let is_loan = is_loan_zone(zone)
-            && (!link.has_only_as_member(id) || self.pool_behind(federations, &partner, id).is_some());
-        let limit = link.quota(id).limit;
+            && (!relationship.has_only_as_member(id) || self.pool_behind(federations, &partner, id).is_some());
+        let limit = relationship.quota(id).limit;
         Some(Share {
             partner,
             zone: id.clone(),
@@ -64,10 +71,10 @@ impl Zones {
     /// Sends REAR and Contract the terms of all partners, if a share or its limit has changed.
     pub(super) fn update_shares(&mut self, cx: &mut Context<'_>, federations: &Federations) {
         let mut limits = Vec::new();
-        for (partner, link) in self.interconnect.links() {
-            for id in link.shared() {
+        for (partner, relationship) in self.interconnect.relationships() {
+            for id in relationship.shared() {
                 let Some(zone) = self.interconnect.zone(id) else { continue };
-                let limit = link.quota(id).limit;
+                let limit = relationship.quota(id).limit;
                 limits.push((*partner, id, limit.storage.to_units(), burst_limit(zone, &limit)));
             }
         }
@@ -143,7 +150,7 @@ fn zone_loan_phase(zone: &Zone, is_shared: bool, has_quota: bool) -> Option<Loan
     let phase = if is_shared {
         LoanPhase::Active
     } else if has_quota {
-        // A link keeps the quota of a loan that has ended.
+        // A relationship keeps the quota of a loan that has ended.
         LoanPhase::Ended
     } else {
         return None;

@@ -7,7 +7,7 @@ use super::Zones;
 use crate::{
     commands::CommandResult,
     env::Env,
-    interconnect::{PartnerLink, Phase, Role},
+    interconnect::{Phase, Relationship, Role},
     messages::{CommandResponse, Context, Effect},
     timers::Timer,
     view::DomainView,
@@ -42,17 +42,17 @@ pub(crate) enum AwaitedEvent {
 
 impl AwaitedEvent {
     /// Returns the result for the operator, or `None` if the event has not happened yet.
-    fn outcome(&self, link: &PartnerLink) -> Option<Result<(), Refusal>> {
+    fn outcome(&self, relationship: &Relationship) -> Option<Result<(), Refusal>> {
         let has_happened = match self {
-            Self::Acknowledged => link.pending_statement().is_none(),
-            Self::Registered => link.federation(Role::Consumer) == Phase::Registered,
-            Self::Deregistered => link.federation(Role::Consumer) == Phase::Planned,
-            Self::Zone(zone) => match link.registration(Role::Consumer, zone) {
+            Self::Acknowledged => relationship.pending_statement().is_none(),
+            Self::Registered => relationship.federation(Role::Borrower) == Phase::Registered,
+            Self::Deregistered => relationship.federation(Role::Borrower) == Phase::Planned,
+            Self::Zone(zone) => match relationship.registration(Role::Borrower, zone) {
                 Phase::Registered => true,
                 Phase::Refused(why) => return Some(Err(Refusal::new(Code::NotShared, why))),
                 Phase::Planned | Phase::Registering | Phase::Deregistering => false,
             },
-            Self::NoZone(zone) => link.registration(Role::Consumer, zone) == Phase::Planned,
+            Self::NoZone(zone) => relationship.registration(Role::Borrower, zone) == Phase::Planned,
         };
         if has_happened { Some(Ok(())) } else { None }
     }
@@ -71,7 +71,10 @@ impl Zones {
     ) {
         let is_connected = view.partners.connected_nodes_of(view.peers, &partner).next().is_some()
             && view.partners.get_live(&partner).is_some();
-        let is_notified = self.interconnect.link(&partner).is_some_and(|link| link.web().is_some() && link.has_begun());
+        let is_notified = self
+            .interconnect
+            .relationship(&partner)
+            .is_some_and(|relationship| relationship.web().is_some() && relationship.has_begun());
         // There is no point in waiting for a partner that can't hear of the change, so respond at once in that case.
         let until = if is_connected || is_notified { cx.now + self.config.accept_deadline } else { cx.now };
         self.waiting.push(WaitingOperator { ticket, partner, until, what });
@@ -95,9 +98,9 @@ impl Zones {
 
     /// Returns the response for a waiting operator, or `None` if the operator has to keep waiting.
     fn result_for(&self, operator: &WaitingOperator, now: Time) -> Option<Result<CommandResponse, Refusal>> {
-        let outcome = match self.interconnect.link(&operator.partner) {
-            Some(link) => operator.what.outcome(link),
-            // Without a partner link, nothing is left to wait for.
+        let outcome = match self.interconnect.relationship(&operator.partner) {
+            Some(relationship) => operator.what.outcome(relationship),
+            // Without a relationship, nothing is left to wait for.
             None => Some(Ok(())),
         };
         let result = match outcome {

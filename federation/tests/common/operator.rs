@@ -3,7 +3,7 @@
 use federation::{
     Input,
     commands::{CommandContext, CommandResult, FederationAction, OperatorCommand},
-    interconnect::PartnerLink,
+    interconnect::Relationship,
     messages::{CommandResponse, PartnerView},
 };
 use kernel::{Digest, Span, Ticket};
@@ -139,8 +139,8 @@ impl Net {
         self.operate(n, command).err().unwrap_or_else(|| panic!("{text}"))
     }
 
-    /// Returns a supernode's link to a partner.
-    pub fn link(&self, n: u8, partner: &str) -> &PartnerLink {
-        self.nodes[&n].manager.interconnect().link(&key(partner)).unwrap()
+    /// Returns a supernode's relationship with a partner.
+    pub fn relationship(&self, n: u8, partner: &str) -> &Relationship {
+        self.nodes[&n].manager.interconnect().relationship(&key(partner)).unwrap()
     }
 }

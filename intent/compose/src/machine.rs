@@ -51,7 +51,7 @@ pub enum Member {
     /// A file, or a link that a copy of this file can replace.
     File { path: PathBuf, size: u64, mode: u32 },
     /// Any other link, which only a packed folder can have.
-    Link,
+    Symlink,
     /// A folder of which nothing travels. It needs a packed folder, too.
     EmptyFolder,
 }

@@ -180,7 +180,7 @@ fn convert_objects(
     let mut schedules = Vec::new();
     let mut schedule_owners = Vec::new();
     for (template, ports) in templates.iter().zip(&ports) {
-        let links = services::variables(&found, template, &namespace);
+        let service_links = services::variables(&found, template, &namespace);
         let shares = Shares::read(&template.spec, &template.at);
         let dispensable = volumes::dispensable(template);
         let need = conditions.add(template, &shares);
@@ -191,10 +191,11 @@ fn convert_objects(
             let values = &values;
             let claims = &claims;
             let shares = &shares;
-            let links = &links;
+            let service_links = &service_links;
             let dispensable = &dispensable;
             let contents = &mut contents;
-            let mut scope = Scope { template, instance, ports, values, claims, shares, links, dispensable, contents };
+            let mut scope =
+                Scope { template, instance, ports, values, claims, shares, service_links, dispensable, contents };
             let pod = pod::convert(&mut scope);
             let resources = resources::larger(resources::with_volumes(shares.total, &pod), &need);
             let made = component(template, instance, Image::Pod(Box::new(pod)), resources, ports, &reach);

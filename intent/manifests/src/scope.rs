@@ -23,7 +23,7 @@ pub(crate) struct Scope<'a> {
     pub(crate) claims: &'a Claims,
     pub(crate) shares: &'a Shares,
     /// Variables with the addresses of services.
-    pub(crate) links: &'a [Variable],
+    pub(crate) service_links: &'a [Variable],
     /// Names of volumes that are left out with their mounts.
     pub(crate) dispensable: &'a BTreeSet<String>,
     pub(crate) contents: &'a mut Contents,

@@ -20,7 +20,7 @@ const MAX_VARIABLES: usize = 4 * MAX_ARGUMENTS;
 
 /// Returns the variables of a container: those of Services, then those of whole objects, then its own.
 pub(crate) fn read(container: &Container, at: &At, scope: &mut Scope<'_>) -> Vec<Variable> {
-    let mut variables = scope.links.to_vec();
+    let mut variables = scope.service_links.to_vec();
     for (index, source) in container.env_from.iter().flatten().enumerate() {
         let EnvFromSource { config_map_ref, prefix, secret_ref } = source;
         let at = at.field("envFrom").item(index);

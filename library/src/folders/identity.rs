@@ -13,7 +13,7 @@ pub struct Folder {
     pub manifest: Digest,
 }
 
-/// The customer that has sent a folder, or has proved that it has the same one.
+/// The borrower that has sent a folder, or has proved that it has the same one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Borrower {
     /// The same for all its contracts.
@@ -57,7 +57,7 @@ impl Folder {
 }
 
 impl Borrower {
-    /// Describes a customer that has given these terms.
+    /// Describes a borrower that has given these terms.
     pub fn new(id: Key, lodger: Lodger, terms: FolderTerms) -> Self {
         Self { id, lodger, lock: terms.lock, receipts: BTreeSet::from([terms.receipt]) }
     }

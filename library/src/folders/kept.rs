@@ -34,9 +34,9 @@ impl Kept {
     }
 }
 
-fn key(folder: &Folder, customer: Option<Key>) -> Key {
-    let customer = customer.map(|id| id.0).unwrap_or_default();
-    Key::derive("kept folder", &[&customer, folder.identity().as_bytes()])
+fn key(folder: &Folder, borrower: Option<Key>) -> Key {
+    let borrower = borrower.map(|id| id.0).unwrap_or_default();
+    Key::derive("kept folder", &[&borrower, folder.identity().as_bytes()])
 }
 
 impl Folders {
@@ -50,9 +50,9 @@ impl Folders {
         self.kept().filter(|kept| !kept.is_deleted).map(|kept| kept.folder.manifest)
     }
 
-    /// Returns the manifest of the version of a folder that a customer is known to have.
-    pub fn kept_version(&self, folder: &Folder, customer: Key) -> Option<Digest> {
-        Some(self.kept.all.get(&key(folder, Some(customer)))?.folder.manifest)
+    /// Returns the manifest of the version of a folder that a borrower is known to have.
+    pub fn kept_version(&self, folder: &Folder, borrower: Key) -> Option<Digest> {
+        Some(self.kept.all.get(&key(folder, Some(borrower)))?.folder.manifest)
     }
 
     /// Returns the folders that no workload on this machine uses, in the order in which they give way.

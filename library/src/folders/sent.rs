@@ -1,6 +1,6 @@
 //! The copies that providers have of this node's folders: where they are, and the secret that deletes them.
 //!
-//! Before a provider fetches a folder, it asks for its *terms*. It only keeps the folder if it gets them, so that the customer can
+//! Before a provider fetches a folder, it asks for its *terms*. It only keeps the folder if it gets them, so that the borrower can
 //! delete every copy.
 
 use std::{

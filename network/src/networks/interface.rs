@@ -52,7 +52,7 @@ pub struct Replica {
     pub workload: String,
 }
 
-/// A customer's workload on this node.
+/// A borrower's workload on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Guest {
     pub contract: ContractId,
@@ -70,7 +70,7 @@ pub enum Input {
     Closed(Ticket),
     /// The response to a [`Hop`]. The host reports a failure or a timeout as a refusal.
     Response { task: Task, from: NodeId, response: Response },
-    /// The latest permit that a guest's customer has sent; `None` if there is none any more, or the guest has ended.
+    /// The latest permit that a guest's borrower has sent; `None` if there is none any more, or the guest has ended.
     Permit(Guest, Option<Permit>),
 }
 
@@ -126,7 +126,7 @@ pub enum Reply {
     Deliver { replica: Replica, port: u16, secret: [u8; 32], client: [u8; 32] },
     /// Decrypt the link with the keys of its two ends, and carry it to a guest.
     Accept { guest: Guest, link: Link },
-    /// The tokens of the peers that a guest reaches without its customer, each with its path.
+    /// The tokens of the peers that a guest reaches without its borrower, each with its path.
     Paths(Vec<(Key, Path)>),
 }
 

@@ -1,6 +1,6 @@
-//! *Links*: connections between two workloads of one intent that their providers carry without the customer.
+//! *Links*: connections between two workloads of one intent that their providers carry without the borrower.
 //!
-//! The customer gives each workload's provider a [`Permit`] that names the other workloads by the keys of their contracts'
+//! The borrower gives each workload's provider a [`Permit`] that names the other workloads by the keys of their contracts'
 //! channels. The two providers encrypt the link with these keys, so it ends with either contract. A permit names no node and
 //! no domain. The supernode of the caller asks its partners for a key's digest, so only the domain that has the key learns
 //! anything, and only if it is a partner.
@@ -16,7 +16,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `permit.rs` | at the customer: decides what a permit contains |
+//! | `permit.rs` | at the borrower: decides what a permit contains |
 //! | `guests.rs` | at a provider: holds the permits, and accepts links |
 //! | `calling.rs` | at a provider: finds the paths to other workloads, and opens links |
 //! | `passing.rs` | at a supernode: finds the next hop, and passes links on |
@@ -40,7 +40,7 @@ use super::{
 /// The state of this node's links.
 #[derive(Default)]
 pub(super) struct Links {
-    /// The customers' workloads on this node that have permits.
+    /// The borrowers' workloads on this node that have permits.
     guests: BTreeMap<End, guests::Holder>,
     /// What is known about the paths to other providers, by the keys of their contracts.
     targets: BTreeMap<[u8; 32], calling::Target>,

@@ -71,7 +71,7 @@ pub struct Link {
     pub port: Option<ServedPort>,
 }
 
-/// A workload at one end of a link. It tells nothing about the workload's provider or customer.
+/// A workload at one end of a link. It tells nothing about the workload's provider or borrower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct End {
     /// The provider's X25519 key for the channel of the workload's contract.
@@ -80,7 +80,7 @@ pub struct End {
     pub workload: Key,
 }
 
-/// The way that a workload's connections to a peer take, without passing their customer.
+/// The way that a workload's connections to a peer take, without passing their borrower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Path {
     SameMachine,

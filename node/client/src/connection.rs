@@ -319,7 +319,7 @@ impl Client {
     }
 
     /// Returns the address of the dashboard, with a fragment that only the browser sees.
-    pub fn link(&self, fragment: &str) -> String {
+    pub fn dashboard_url(&self, fragment: &str) -> String {
         format!("{}#{fragment}", self.endpoint.base)
     }
 

@@ -126,10 +126,10 @@ impl Delivery {
     /// Moves a file to the earlier versions if it is still the one that was `sent`, or removes a folder if it is empty.
     fn delete(&mut self, folder: &Path, name: &Path, sent: Option<Digest>) -> io::Result<()> {
         let path = folder.join(name);
-        let is_link = |above: &Path| above.file_name().is_some() && folder.join(above).is_symlink();
+        let is_symlink = |above: &Path| above.file_name().is_some() && folder.join(above).is_symlink();
         // A journal stays or moves together with its database, if that is replaced.
         let database = self.trees.get(folder).zip(sqlite::split(name)).map(|(tree, (name, _))| tree.path.join(name));
-        if name.ancestors().skip(1).any(is_link) || database.is_some_and(|new| sqlite::is_database(&new)) {
+        if name.ancestors().skip(1).any(is_symlink) || database.is_some_and(|new| sqlite::is_database(&new)) {
             return Ok(());
         }
         if sent.is_none() {

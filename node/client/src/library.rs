@@ -22,7 +22,7 @@ use crate::{
         upload,
     },
     read, routes,
-    stamps::{Links, Stamps},
+    stamps::{Stamps, Symlinks},
     text::{listed_paths, size},
 };
 
@@ -38,7 +38,7 @@ pub async fn publish(client: &Client, revision: &RevisionBody, paths: &[PathBuf]
     })? {
         for file in listing.files.into_iter().filter(|file| !file.is_folder) {
             ensure!(
-                !file.is_link(),
+                !file.is_symlink(),
                 "cannot follow the link {}: repair it, or list it in {RULES}",
                 file.path.display()
             );
@@ -61,7 +61,7 @@ pub async fn publish(client: &Client, revision: &RevisionBody, paths: &[PathBuf]
     client.post(routes::check_revision(), &body).await?;
 
     // A release can't be corrected, so nothing is published if a file changes meanwhile.
-    let stamps = Stamps::take(found.iter().map(|(path, _)| path), Links::Followed);
+    let stamps = Stamps::take(found.iter().map(|(path, _)| path), Symlinks::Followed);
     let stored = if is_packed { store_packed(client, found).await } else { store_each(client, found).await };
     // A change of size also fails the upload, but with a less helpful reason.
     let changed = stamps.changed();

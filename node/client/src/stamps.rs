@@ -15,40 +15,40 @@ use system::files::Stamp;
 /// The state of some files before they were read.
 #[derive(Debug)]
 pub(crate) struct Stamps {
-    links: Links,
+    symlinks: Symlinks,
     files: Vec<(PathBuf, Option<Stamp>)>,
 }
 
 /// What the reader does with a symbolic link.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Links {
+pub(crate) enum Symlinks {
     Kept,
     Followed,
 }
 
 impl Stamps {
-    pub(crate) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, links: Links) -> Self {
-        Self::of(paths.into_iter().map(|path| (path.clone(), stamp_of(path, links))), links)
+    pub(crate) fn take<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, symlinks: Symlinks) -> Self {
+        Self::of(paths.into_iter().map(|path| (path.clone(), stamp_of(path, symlinks))), symlinks)
     }
 
     /// Leaves out the files that receive this command's own output, which is often redirected into the folder that it sends.
-    pub(crate) fn of(stamped: impl Iterator<Item = (PathBuf, Option<Stamp>)>, links: Links) -> Self {
+    pub(crate) fn of(stamped: impl Iterator<Item = (PathBuf, Option<Stamp>)>, symlinks: Symlinks) -> Self {
         let own = [inode_of(io::stdout()), inode_of(io::stderr())];
         let files = stamped.filter(|(_, stamp)| stamp.as_ref().is_none_or(|stamp| !own.contains(&Some(stamp.inode))));
-        Self { links, files: files.collect() }
+        Self { symlinks, files: files.collect() }
     }
 
     /// Returns the files that have been changed or removed since then.
     pub(crate) fn changed(self) -> Vec<PathBuf> {
-        let changed = self.files.into_iter().filter(|(path, before)| stamp_of(path, self.links) != *before);
+        let changed = self.files.into_iter().filter(|(path, before)| stamp_of(path, self.symlinks) != *before);
         changed.map(|(path, _)| path).collect()
     }
 }
 
-fn stamp_of(path: &Path, links: Links) -> Option<Stamp> {
-    let found = match links {
-        Links::Kept => fs::symlink_metadata(path),
-        Links::Followed => fs::metadata(path),
+fn stamp_of(path: &Path, symlinks: Symlinks) -> Option<Stamp> {
+    let found = match symlinks {
+        Symlinks::Kept => fs::symlink_metadata(path),
+        Symlinks::Followed => fs::metadata(path),
     };
     Stamp::of_file(&found.ok()?)
 }
@@ -73,7 +73,7 @@ mod tests {
             fs::write(path, "old").unwrap();
             fs::File::open(path).unwrap().set_modified(UNIX_EPOCH).unwrap();
         }
-        let stamps = Stamps::take(files.iter().chain([&at(".")]), Links::Kept);
+        let stamps = Stamps::take(files.iter().chain([&at(".")]), Symlinks::Kept);
 
         fs::write(at("edited"), "new").unwrap();
         fs::write(at("grown"), "older").unwrap();
@@ -87,12 +87,12 @@ mod tests {
     #[test]
     fn change_behind_a_link_only_counts_if_links_are_followed() {
         let folder = tempfile::tempdir().unwrap();
-        let [file, link] = ["file", "link"].map(|name| folder.path().join(name));
+        let [file, symlink] = ["file", "link"].map(|name| folder.path().join(name));
         fs::write(&file, "old").unwrap();
-        std::os::unix::fs::symlink(&file, &link).unwrap();
-        let [kept, followed] = [Links::Kept, Links::Followed].map(|links| Stamps::take([&link], links));
+        std::os::unix::fs::symlink(&file, &symlink).unwrap();
+        let [kept, followed] = [Symlinks::Kept, Symlinks::Followed].map(|symlinks| Stamps::take([&symlink], symlinks));
 
         fs::write(&file, "older").unwrap();
-        assert_eq!((kept.changed(), followed.changed()), (vec![], vec![link]));
+        assert_eq!((kept.changed(), followed.changed()), (vec![], vec![symlink]));
     }
 }

@@ -1,4 +1,4 @@
-//! How a lender stops the workloads of its borrowers, and finds and deletes their data.
+//! How a provider stops the workloads of its borrowers, and finds and deletes their data.
 
 use super::{Machine, until};
 use crate::{
@@ -7,7 +7,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lender_deletes_the_data_of_one_workload_or_of_one_borrower() {
+async fn provider_deletes_the_data_of_one_workload_or_of_one_borrower() {
     if !create_image() {
         return;
     }

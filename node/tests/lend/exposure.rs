@@ -8,7 +8,7 @@ use super::{Machine, until};
 use crate::support::{self, offer, page, refused, rows, text, without_wait};
 
 /// Returns a node that exposes four cores to these partners in a read-only configuration, like that of the chart.
-async fn lender(sandbox: &Sandbox, partners: &str) -> Machine {
+async fn provider(sandbox: &Sandbox, partners: &str) -> Machine {
     let mut ben = Machine::new(sandbox, "ben");
     ben.run(&["init", "--domain", "ben", "--role", "supernode", "--no-offer", "--runtime", "wasm"]).await;
     ben.0.use_loopback().unwrap();
@@ -35,7 +35,7 @@ async fn has_room_for_only_one_page(sandbox: &Sandbox, borrower: &Machine) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_caps_its_borrower_and_other_partners_keep_the_exposed_offers() {
     let sandbox = support::sandbox();
-    let ben = lender(&sandbox, r#"["*"]"#).await;
+    let ben = provider(&sandbox, r#"["*"]"#).await;
     let [mira, carla] = ["mira", "carla"].map(|name| Machine::new(&sandbox, name));
     mira.first(&["join", &ben.run(&["lend", "--to", "mira", "--cpu", "500m"]).await]).await;
     has_room_for_only_one_page(&sandbox, &mira).await;
@@ -54,7 +54,7 @@ async fn a_limit_caps_its_borrower_and_other_partners_keep_the_exposed_offers() 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_limit_of_a_pool_caps_a_member_that_a_rule_names() {
     let sandbox = support::sandbox();
-    let ben = lender(&sandbox, r#"["mira"]"#).await;
+    let ben = provider(&sandbox, r#"["mira"]"#).await;
     let mira = Machine::new(&sandbox, "mira");
     mira.first(&["join", &ben.run(&["lend", "--pool", "campus", "--to", "mira", "--cpu", "500m"]).await]).await;
     has_room_for_only_one_page(&sandbox, &mira).await;

@@ -7,7 +7,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lender_without_an_address_joins_by_the_borrowers_reply() {
+async fn a_provider_without_an_address_joins_by_the_borrowers_reply() {
     let sandbox = support::sandbox();
     let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
     let (token, _) = ben.first(&["lend", "--to", "mira", "--cpu", "1"]).await;
@@ -23,7 +23,7 @@ async fn a_lender_without_an_address_joins_by_the_borrowers_reply() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_borrower_finds_its_lender_again_by_a_new_line() {
+async fn a_borrower_finds_its_provider_again_by_a_new_line() {
     let sandbox = support::sandbox();
     let [ben, mira] = ["ben", "mira"].map(|name| Machine::new(&sandbox, name));
     mira.first(&["join", &ben.first(&["lend", "--to", "mira"]).await.0]).await;

@@ -1,4 +1,4 @@
-//! Two partner domains: a consumer with its supernode, and a provider with its supernode.
+//! Two partner domains: a borrower with its supernode, and a provider with its supernode.
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use serde_json::Value;
@@ -12,7 +12,7 @@ pub const EXPOSE: &str = "
 partners = [\"*\"]
 ";
 
-/// A consumer's domain and a provider's.
+/// A borrower's domain and a provider's.
 pub struct TwoDomains {
     // Declared before the sandbox, so that the processes end before their directories are removed.
     pub c: Node,
@@ -29,7 +29,7 @@ impl TwoDomains {
         let sandbox = sandbox();
         let exposing = format!("{settings}\n{EXPOSE}");
         let offering = format!("{settings}\n{offer}");
-        let consumer_domain = async {
+        let borrower_domain = async {
             let sc = sandbox.create_domain_as("sc", "alpha", "supernode", settings).await.unwrap();
             let c = sandbox.join_as("c", &sc, "node", settings).await.unwrap();
             (sc, c)
@@ -39,7 +39,7 @@ impl TwoDomains {
             let p = sandbox.join_as("p", &sp, "node", &offering).await.unwrap();
             (sp, p)
         };
-        let ((sc, c), (sp, p)) = tokio::join!(consumer_domain, provider_domain);
+        let ((sc, c), (sp, p)) = tokio::join!(borrower_domain, provider_domain);
         sandbox.make_partners(&sc, &sp, "beta", "alpha").await.unwrap();
         let this = Self { c, sc, sp, p, sandbox };
         this.ready().await;

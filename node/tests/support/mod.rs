@@ -60,11 +60,11 @@ location = {{ country = "IT" }}
     )
 }
 
-/// A provider and a consumer of one domain.
+/// A provider and a borrower of one domain.
 pub struct Pair {
     // Declared before the sandbox, so that the processes end before their directories are removed.
     pub provider: Node,
-    pub consumer: Node,
+    pub borrower: Node,
     pub sandbox: Sandbox,
 }
 
@@ -73,19 +73,19 @@ impl Pair {
         let sandbox = sandbox();
         // An offer is a TOML array of tables, so the other settings must come before it.
         let provider = sandbox.create_domain("provider", "test", &format!("{settings}\n{offer}")).await.unwrap();
-        let consumer = sandbox.join("consumer", &provider, settings).await.unwrap();
-        Self { provider, consumer, sandbox }
+        let borrower = sandbox.join("consumer", &provider, settings).await.unwrap();
+        Self { provider, borrower, sandbox }
     }
 
     pub async fn stop(&mut self) {
-        self.consumer.stop().await.unwrap();
+        self.borrower.stop().await.unwrap();
         self.provider.stop().await.unwrap();
     }
 
     /// Shuts both nodes down, and audits their ledgers, each alone and against the other.
     pub async fn audited(mut self) {
         self.stop().await;
-        audit(&self.provider, &self.consumer).await;
+        audit(&self.provider, &self.borrower).await;
     }
 }
 

@@ -10,7 +10,7 @@ use rear_proto::{
 use super::{slot::Slot, state::Batch};
 use crate::{context::Context, replica::set::ReplicaSet};
 
-/// How long the slot of such a task stays idle. By then, a lender has stopped offering the memory that it lacks.
+/// How long the slot of such a task stays idle. By then, a provider has stopped offering the memory that it lacks.
 const RETRY_PAUSE: Span = Span::secs(30);
 
 impl Batch {

@@ -49,7 +49,7 @@ impl Manager {
         self.intents.get(id).and_then(|state| state.placer.queue.unsuitable()).is_some_and(|found| !found.is_empty())
     }
 
-    /// Passes the news that a lender is closed, or no longer closed, from the head of a queue to the other intents,
+    /// Passes the news that a provider is closed, or no longer closed, from the head of a queue to the other intents,
     /// which don't search.
     pub(super) fn share_closure(&mut self, cx: &mut kernel::Context<'_, Effect>, head: IntentId, refusal: &Refusal) {
         let Some(first) = self.intents.get(&head) else { return };

@@ -1,7 +1,7 @@
 //! Moves the [line](crate::queue::line) on, and decides when jobs give up slots for an intent that finds no place.
 //!
 //! A *turn* is a period in which other intents, the *donors*, give up places for one waiting intent. A node has at most
-//! one turn at a time. A *site* is a machine, as far as a buyer can tell machines apart.
+//! one turn at a time. A *site* is a machine, as far as a borrower can tell machines apart.
 //!
 //! | the waiting intent | gets |
 //! |---|---|
@@ -35,7 +35,7 @@ const PATIENCE: Span = Span::secs(600);
 /// The longest duration of a turn, and the pause before an intent gets another turn after one that didn't help.
 const TURN: Span = Span::secs(3600);
 /// The pause after an unsuccessful turn for a replica that can only run where its data is. It is short because the
-/// lender may merely have paused lending.
+/// provider may merely have paused lending.
 const SHORT_RETRY_PAUSE: Span = Span::secs(120);
 /// If a donor belonged to another user, the pause after an unsuccessful turn is the intent's wait so far divided by
 /// this, up to [`SHORT_RETRY_PAUSE`]. The first turns often fail because another borrower has taken the place, or
@@ -281,7 +281,7 @@ impl Manager {
         })
     }
 
-    /// Finds the slots that occupy the machine with a replica's data. The lender can't preempt these slots for the
+    /// Finds the slots that occupy the machine with a replica's data. The provider can't preempt these slots for the
     /// replica, since both belong to the same borrower.
     fn slots_at_data(&self, state: &IntentState) -> Option<(Donors, Site)> {
         let (site, mut lack) = state.set.stranded()?;

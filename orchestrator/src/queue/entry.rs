@@ -1,7 +1,7 @@
 //! An intent in the [queue](super::line): when it searches, and when it gives up.
 //!
-//! A *guest* is a borrower's workload that a lender may preempt. With a *standby order*, a replica asks a provider to
-//! make room for it. A lender is *closed* outside its lending hours. The *default wait* is the time for which an intent
+//! A *guest* is a borrower's workload that a provider may preempt. With a *standby order*, a replica asks a provider to
+//! make room for it. A provider is *closed* outside its lending hours. The *default wait* is the time for which an intent
 //! waits for capacity if its user has set none.
 
 use kernel::{Key, Span, Time};
@@ -25,14 +25,14 @@ const MIN_SEARCHES: u64 = 12;
 /// many intents may see the same event, and a busy domain has many events.
 const SHORTER_PAUSE_DIVISOR: u64 = 4;
 
-/// The least time that a job waits after losing its last slot: its lender may be off for a long weekend.
+/// The least time that a job waits after losing its last slot: its provider may be off for a long weekend.
 const REQUEUED_WAIT: Span = Span::secs(7 * 86_400);
 
 /// How long an accepted standby order can extend the default wait: the longest notice that a guest gets, and some time
 /// to start.
 const LONGEST_STANDBY: Span = Span::secs(3900);
 
-/// How long a closed lender can extend the default wait: lending hours repeat every week.
+/// How long a closed provider can extend the default wait: lending hours repeat every week.
 const LONGEST_CLOSURE: Span = Span::secs(7 * 86_400);
 
 /// How long an intent leaves guests alone after it has preempted some in vain.
@@ -58,9 +58,9 @@ pub(crate) struct QueueEntry {
     next_turn: Time,
     /// Before this time, the intent places no standby orders.
     next_standby: Time,
-    /// The length to which standby orders or a closed lender have extended the wait.
+    /// The length to which standby orders or a closed provider have extended the wait.
     extended_wait: Span,
-    /// The time from the intent's arrival until the closed lender reopens.
+    /// The time from the intent's arrival until the closed provider reopens.
     closed_for: Span,
     /// The length to which the default wait is extended, once a survey has shown that the providers are only busy.
     busy_wait: Option<Span>,
@@ -147,7 +147,7 @@ impl QueueEntry {
 
         if need == refused_need {
             // The intents behind this one show the queue's refusal as their reason. If the refusal says that this
-            // intent is next in line at a lender, it isn't true for them.
+            // intent is next in line at a provider, it isn't true for them.
             let refusal = if set[index].stands_by() { behind_earlier_intent() } else { refusal.clone() };
             cx.line.note_refusal(need, refusal);
         }
@@ -251,8 +251,8 @@ impl QueueEntry {
         self.set_wait_timer(cx, set);
     }
 
-    /// Keeps the default wait from ending before a lender reopens, which it does after the time `left`.
-    pub(crate) fn await_lender(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, left: Span) {
+    /// Keeps the default wait from ending before a provider reopens, which it does after the time `left`.
+    pub(crate) fn await_provider(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, left: Span) {
         let closed_for = cx.now.since(set.timeline.arrived()).plus(left);
         if closed_for <= LONGEST_CLOSURE && set.intent().wait.is_none() && !set.timeline.has_run() {
             // Each search gives a slightly different time, so only write the row if the time is clearly later.
@@ -287,7 +287,7 @@ impl QueueEntry {
         self.busy_wait = stored;
     }
 
-    /// Returns the time from the intent's arrival until a closed lender reopens, for the intent's row.
+    /// Returns the time from the intent's arrival until a closed provider reopens, for the intent's row.
     pub(crate) fn stored_closure(&self) -> Option<Span> {
         if self.closed_for > Span::ZERO { Some(self.closed_for) } else { None }
     }
@@ -297,7 +297,7 @@ impl QueueEntry {
         self.extended_wait = stored.map_or(Span::ZERO, |span| span.plus(STANDBY_TIMEOUT));
     }
 
-    /// Returns whether the intent waits for a lender that reopens at a known time, or for a provider that is making
+    /// Returns whether the intent waits for a provider that reopens at a known time, or for one that is making
     /// room.
     pub(crate) fn expects_capacity(&self, set: &ReplicaSet) -> bool {
         if self.queue_deadline(set).is_none() {

@@ -56,7 +56,7 @@ pub(crate) struct Progress {
     pub(crate) stopped: Option<Box<Stopped>>,
     pub(crate) deletes_data: bool,
     pub(crate) implied_restarts: BTreeSet<String>,
-    /// The time from the intent's arrival until the lender for which it waits reopens.
+    /// The time from the intent's arrival until the provider for which it waits reopens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) closed_for: Option<Span>,
     /// How long the intent waits for providers that suit it, but are busy.

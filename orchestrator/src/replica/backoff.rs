@@ -18,7 +18,7 @@ pub(super) fn search_pause(searches: u32) -> Span {
 
 /// Returns the pause after `failures` failures in a row, which doubles each time.
 ///
-/// `spread` shortens the pause by up to a quarter, so that consumers who lost the same node don't all retry at once.
+/// `spread` shortens the pause by up to a quarter, so that borrowers who lost the same node don't all retry at once.
 pub(crate) fn backoff(config: &Config, failures: u32, spread: u8) -> Span {
     let backoff = Backoff { first: config.first_retry, longest: config.longest_retry };
     let delay = backoff.wait(failures.saturating_sub(1));

@@ -97,7 +97,7 @@ impl Custody {
     pub(crate) fn unconfirmed_stop(&self) -> Option<&str> {
         self.idle
             .iter()
-            // A preempted replica needs no confirmation, because its lender stops it anyway.
+            // A preempted replica needs no confirmation, because its provider stops it anyway.
             .filter(|idle| !idle.data.is_preempted && !idle.is_stale)
             .find(|idle| idle.keep == Keep::Wanted && idle.notice == Notice::Due && !idle.data.is_claimed)
             .map(|idle| &*idle.component)

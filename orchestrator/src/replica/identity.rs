@@ -18,7 +18,7 @@ pub(super) fn workload_key(intent: &Intent, component: &str) -> Key {
 
 /// Returns the label of a replica's data; `None` for a user's workload, and for a run of a schedule.
 ///
-/// Users' workloads have no label because a lender could guess the user's name from it.
+/// Users' workloads have no label because a provider could guess the user's name from it.
 pub(super) fn data_label(intent: &Intent, replica: &str, inherits: bool) -> Option<DataLabel> {
     if intent.user.is_some() || intent.run.is_some() {
         return None;

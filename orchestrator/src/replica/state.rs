@@ -146,7 +146,7 @@ pub(crate) struct ReplicaData {
     /// Whether the provider has reported mounted files that may become volumes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_writable_files: bool,
-    /// Whether the lender has taken the machine back, or has given notice of that.
+    /// Whether the provider has taken the machine back, or has given notice of that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_preempted: bool,
     /// The cluster that has the data; `None` for a machine, and in rows that an earlier version stored without it.

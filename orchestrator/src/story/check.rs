@@ -10,7 +10,7 @@ use crate::view::StepView;
 /// steps by the same managers of the same parties in the same order. The two halves of a step joined by "∥" may come in
 /// either order.
 ///
-/// The consumer is the node that did step 1, and the provider the one that drew up the contract. The supernode is the
+/// The borrower is the node that did step 1, and the provider the one that drew up the contract. The supernode is the
 /// node that passed the order on. Otherwise it is the provider, if it answered LIST_FLAVOURS with offers that its
 /// domain advertises (15a), or else the first node that did so (15b). In stories 3 and 4, partner and provider must
 /// appear as letters only.
@@ -62,7 +62,7 @@ pub fn check_story(story: u8, steps: &[StepView]) -> Result<(), String> {
 
 /// Maps the roles of a story to nodes.
 struct Roles<'a> {
-    consumer: &'a str,
+    borrower: &'a str,
     provider: &'a str,
     supernode: &'a str,
     catalogue: &'a str,
@@ -73,24 +73,24 @@ struct Roles<'a> {
 impl<'a> Roles<'a> {
     fn of(story: u8, steps: &'a [StepView]) -> Result<Self, String> {
         let first_step = steps.iter().find(|step| step.step == 1).ok_or("step 1 is missing: no intent arrived")?;
-        let consumer = first_step.node.as_str();
+        let borrower = first_step.node.as_str();
         let provider = nodes_that_did(steps, Action::ContractDrawn).next().unwrap_or("nobody");
         let catalogue = nodes_that_did(steps, Action::PublishedLookedUp).next().unwrap_or("K");
 
-        let relay = nodes_that_did(steps, Action::ReserveSent).find(|node| is_other_node_of_domain(node, consumer));
+        let relay = nodes_that_did(steps, Action::ReserveSent).find(|node| is_other_node_of_domain(node, borrower));
         let advertisers: Vec<_> = nodes_that_did(steps, Action::AdvertisedLookedUp)
-            .filter(|node| is_other_node_of_domain(node, consumer))
+            .filter(|node| is_other_node_of_domain(node, borrower))
             .collect();
         let supernode = match relay {
             Some(relay) => relay,
             None if advertisers.contains(&provider) => provider,
             None => advertisers.first().copied().unwrap_or("nobody"),
         };
-        let roles = Self { consumer, provider, supernode, catalogue, relayed: relay.is_some() };
+        let roles = Self { borrower, provider, supernode, catalogue, relayed: relay.is_some() };
 
         for (one, other, what) in [
-            (consumer, provider, "consumer and provider"),
-            (consumer, supernode, "consumer and supernode"),
+            (borrower, provider, "consumer and provider"),
+            (borrower, supernode, "consumer and supernode"),
             (if roles.relayed { supernode } else { "" }, provider, "relay and provider"),
         ] {
             if story > 0 && one == other {
@@ -107,7 +107,7 @@ impl<'a> Roles<'a> {
 
     fn node(&self, role: Role) -> &'a str {
         match role {
-            Role::C => self.consumer,
+            Role::C => self.borrower,
             Role::P => self.provider,
             Role::S => self.supernode,
             Role::SP => "SP",
@@ -123,7 +123,7 @@ impl<'a> Roles<'a> {
 
     /// Returns whether a step may be skipped if it is not the step that the table expects next.
     fn may_skip(&self, story: u8, step: &StepView) -> bool {
-        if step.manager != StepManager::DM || step.action.manager() != StepManager::DM || step.node == self.consumer {
+        if step.manager != StepManager::DM || step.action.manager() != StepManager::DM || step.node == self.borrower {
             return false;
         }
         let node = step.node.as_str();
@@ -148,9 +148,9 @@ fn nodes_that_did(steps: &[StepView], action: Action) -> impl Iterator<Item = &s
     steps.iter().filter(move |step| step.action == action).map(|step| step.node.as_str())
 }
 
-/// Returns whether a node is neither the consumer nor the letter of a party behind a border.
-fn is_other_node_of_domain(node: &str, consumer: &str) -> bool {
-    node != consumer && !matches!(node, "SP" | "P" | "K")
+/// Returns whether a node is neither the borrower nor the letter of a party behind a border.
+fn is_other_node_of_domain(node: &str, borrower: &str) -> bool {
+    node != borrower && !matches!(node, "SP" | "P" | "K")
 }
 
 /// Describes the step that the table expects, for an error message.

@@ -12,11 +12,11 @@ use rear_proto::Action;
 /// Role of a node in a story.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Consumer.
+    /// Borrower.
     C,
     /// Provider.
     P,
-    /// Supernode of the consumer's domain.
+    /// Supernode of the borrower's domain.
     S,
     /// Supernode of the provider's domain, behind the border.
     SP,
@@ -61,7 +61,7 @@ const OPENING: &[TableEntry] = &[
     (7, C, &[Action::ListSent]),
 ];
 
-/// Story 1: the consumer asks nodes of the domain.
+/// Story 1: the borrower asks nodes of the domain.
 const NODES_ASKED: &[TableEntry] = &[
     (8, P, &[Action::OffersLookedUp]),
     (9, P, &[Action::ListAnswered]),
@@ -71,7 +71,7 @@ const NODES_ASKED: &[TableEntry] = &[
     (13, C, &[Action::ReservationStarted]),
 ];
 
-/// Story 2: the consumer asks a supernode of the domain.
+/// Story 2: the borrower asks a supernode of the domain.
 const SUPERNODE_ASKED: &[TableEntry] = &[
     (8, S, &[Action::OffersLookedUp]),
     (9, S, &[Action::AdvertisedLookedUp]),

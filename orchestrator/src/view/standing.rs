@@ -55,7 +55,7 @@ pub struct Standing {
     pub problem: Option<String>,
     /// When an intent in the queue gives up.
     pub deadline: Option<Time>,
-    /// Whether it waits for a lender that reopens at a known time, or for a provider that is making room.
+    /// Whether it waits for a provider that reopens at a known time, or for one that is making room.
     pub expects_capacity: bool,
 }
 

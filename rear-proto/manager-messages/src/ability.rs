@@ -13,9 +13,9 @@ pub enum Ability {
     Containers,
     /// It runs WebAssembly components.
     Components,
-    /// It pulls images from its customer's library.
+    /// It pulls images from its borrower's library.
     LibraryImages,
-    /// It fetches files from its customer's library, and unpacks folders.
+    /// It fetches files from its borrower's library, and unpacks folders.
     LibraryFiles,
     /// Its containers reach all TCP ports of each other.
     AllPorts,

@@ -72,9 +72,9 @@ impl SearchOptions {
 pub enum Outlook {
     /// Guests are leaving a machine of this domain for it.
     Preempting,
-    /// A lender has accepted its standby order.
+    /// A provider has accepted its standby order.
     NextInLine,
-    /// The lender has paused, or is outside its lending hours.
+    /// The provider has paused, or is outside its lending hours.
     Closed {
         /// The time until it lends again, if it has said.
         left: Option<Span>,
@@ -150,11 +150,11 @@ pub struct FoundContract {
     pub id: ContractId,
     /// Its allocation of type Node.
     pub allocation: AllocationId,
-    /// The consumer.
-    pub customer: NodeId,
-    /// The resources that the consumer may use.
+    /// The borrower.
+    pub borrower: NodeId,
+    /// The resources that the borrower may use.
     pub partition: Resources,
-    /// Whether the consumer is in another domain, which must not learn this node's identity.
+    /// Whether the borrower is in another domain, which must not learn this node's identity.
     pub abroad: bool,
     /// The signed notice; `None` if the contract is firm.
     pub notice: Option<Span>,

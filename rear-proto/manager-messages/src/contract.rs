@@ -115,14 +115,14 @@ pub enum ToContract {
         share: Option<Share>,
     },
     // -- from the Virtual Fabric ---------------------------------------------------------------------
-    /// As a provider: look up this customer's signed contract.
+    /// As a provider: look up this borrower's signed contract.
     LookUp {
         /// The inquiry's number.
         inquiry: u64,
         /// The contract that the channel names.
         contract: ContractId,
-        /// The customer.
-        customer: NodeId,
+        /// The borrower.
+        borrower: NodeId,
         /// The story that this belongs to.
         trace: Trace,
     },

@@ -9,7 +9,7 @@ pub const COLLECTOR_CPU: Quantity = Quantity::millis(100);
 /// The memory of a collector.
 pub const COLLECTOR_MEMORY: Quantity = Quantity::bytes(128 << 20);
 
-/// Returns whether a partition has nothing but storage. A full lender runs a collector on that, outside its offer.
+/// Returns whether a partition has nothing but storage. A full provider runs a collector on that, outside its offer.
 pub fn is_storage_only(partition: &Resources) -> bool {
     !partition.is_zero() && Resources { storage: Quantity::ZERO, ..*partition }.is_zero()
 }

@@ -48,7 +48,7 @@ pub use lending::{COLLECTOR_CPU, COLLECTOR_MEMORY, Notice, OutsideUse, is_storag
 pub use network::ToNetwork;
 pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};
 pub use orchestrator::ToOrchestrator;
-pub use partners::{Customer, LoanPhase, OpenZone, Partner, QuotaOrder, Share, ZoneTerms};
+pub use partners::{Borrower, LoanPhase, OpenZone, Partner, QuotaOrder, Share, ZoneTerms};
 pub use rear::ToRear;
 pub use rear_proto::{
     contract::{DataLabel, Holder},

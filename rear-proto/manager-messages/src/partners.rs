@@ -81,7 +81,7 @@ pub struct QuotaOrder {
 
 /// The party for which a provider runs workloads and keeps data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Customer {
+pub enum Borrower {
     /// The provider itself, or another node of its domain.
     Domain,
     /// A partner that has ordered in a zone.

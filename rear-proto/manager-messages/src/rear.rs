@@ -16,7 +16,7 @@ use crate::{
     buying::{BoughtContract, Preferences, SearchOptions},
     data::{DiskUse, LeftData, RemoteData},
     offers::PeerOutcome,
-    partners::{Customer, Share},
+    partners::{Borrower, Share},
 };
 
 /// All messages to the REAR Manager from other managers.
@@ -164,7 +164,7 @@ pub enum ToRear {
         /// The name by which later orders find its data; derived from the buyer's channel key.
         name: AllocationId,
         /// The party behind the buyer.
-        customer: Box<Customer>,
+        borrower: Box<Borrower>,
         /// The domain that has endorsed the order.
         domain: DomainKey,
         /// The standby order that this order begins or repeats. No other buyer can have the same id.
@@ -279,14 +279,14 @@ pub enum ToRear {
         contract: BoughtContract,
     },
     // -- from the Virtual Fabric ---------------------------------------------------------------------
-    /// As a consumer: the provider does not respond through the contract's channel. Repeated while that lasts.
+    /// As a borrower: the provider does not respond through the contract's channel. Repeated while that lasts.
     Silent {
         /// The allocation of type VirtualNode.
         allocation: AllocationId,
         /// For how long this node has got no response, without the time in which it was asleep.
         lasts: Span,
     },
-    /// As a consumer: a provider that was silent responds again.
+    /// As a borrower: a provider that was silent responds again.
     Heard {
         /// The allocation of type VirtualNode.
         allocation: AllocationId,
@@ -295,7 +295,7 @@ pub enum ToRear {
     Peered {
         /// The allocation.
         allocation: AllocationId,
-        /// As a consumer: how the provider treats data; `None` if it keeps none.
+        /// As a borrower: how the provider treats data; `None` if it keeps none.
         data: Option<DataTerms>,
         /// The story that this belongs to.
         trace: Trace,
@@ -339,7 +339,7 @@ pub enum ToRear {
         /// Its current use.
         used: DiskUse,
     },
-    /// As a provider: the worker on an allocation has no tasks left, and its customer is away. End the contract, so that only
+    /// As a provider: the worker on an allocation has no tasks left, and its borrower is away. End the contract, so that only
     /// the results take capacity.
     Idle {
         /// The allocation.

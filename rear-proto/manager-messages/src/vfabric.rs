@@ -17,7 +17,7 @@ use crate::{Deployment, Keep, buying::FoundContract};
 #[derive(Debug, Clone)]
 pub enum ToVfabric {
     // -- from REAR -----------------------------------------------------------------------------------
-    /// As a consumer: set up the peering.
+    /// As a borrower: set up the peering.
     Peer {
         /// The allocation of type VirtualNode.
         allocation: AllocationId,
@@ -28,7 +28,7 @@ pub enum ToVfabric {
         /// The story that this belongs to.
         trace: Trace,
     },
-    /// As a consumer after a restart: open the peering again, and keep trying for as long as the contract lives.
+    /// As a borrower after a restart: open the peering again, and keep trying for as long as the contract lives.
     PeerAgain {
         /// The allocation of type VirtualNode.
         allocation: AllocationId,
@@ -41,9 +41,9 @@ pub enum ToVfabric {
     Activated {
         /// The allocation.
         allocation: AllocationId,
-        /// How long the customer's data stays after the contract.
+        /// How long the borrower's data stays after the contract.
         kept_for: Span,
-        /// Whether data that the customer has not deleted becomes overdue after that time.
+        /// Whether data that the borrower has not deleted becomes overdue after that time.
         becomes_overdue: bool,
         /// The story that this belongs to.
         trace: Trace,
@@ -76,11 +76,11 @@ pub enum ToVfabric {
         /// Whether it should start no new task.
         on: bool,
     },
-    /// Tell the customer that the workloads on an allocation are evicted. The allocation is vacated next.
+    /// Tell the borrower that the workloads on an allocation are evicted. The allocation is vacated next.
     Evicted {
         /// The allocation.
         allocation: AllocationId,
-        /// The explanation for the customer.
+        /// The explanation for the borrower.
         refusal: Refusal,
     },
     /// Replace the list of workloads that must not start on an allocation.
@@ -107,13 +107,13 @@ pub enum ToVfabric {
         /// The story that this belongs to.
         trace: Trace,
     },
-    /// As a provider, after a restart: a contract was restored. Its consumer may not know that its workloads no longer
+    /// As a provider, after a restart: a contract was restored. Its borrower may not know that its workloads no longer
     /// run.
     Restored {
         /// The contract.
         contract: ContractId,
-        /// The consumer.
-        customer: NodeId,
+        /// The borrower.
+        borrower: NodeId,
     },
     /// A contract has ended.
     Closed {

@@ -38,7 +38,7 @@ pub struct OrderOptions {
     /// An opaque id that all orders for one workload share, so that a provider can refuse a workload that it has
     /// evicted. Orders that only fetch data or results have none.
     pub workload: Option<Key>,
-    /// From a supernode, for workloads that belong to no user. The lender's supernode combines the label with the
+    /// From a supernode, for workloads that belong to no user. The provider's supernode combines the label with the
     /// borrower's original key before passing it on to a member.
     pub data_label: Option<DataLabel>,
 }

@@ -12,7 +12,7 @@ pub enum Placement {
     Remote(ContractId),
 }
 
-/// The port on the consumer's machine at which a workload's port is reachable.
+/// The port on the borrower's machine at which a workload's port is reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LocalPort {
     /// Any free port.

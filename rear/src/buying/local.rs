@@ -10,7 +10,7 @@ use rear_proto::{
 use super::{Buyer, request::Stage};
 use crate::{
     allocation::{Role, Status},
-    capacity::{Capacity, Consumer, StandbyOrder},
+    capacity::{Capacity, StandbyOrder, Taker},
     messages::{Context, Effect},
 };
 
@@ -114,7 +114,7 @@ impl Buyer {
         let need = selector.need();
         let id = self.orders.new_local_id(origin);
         for flavour in self.own_candidates(capacity, selector, origin) {
-            if capacity.take(cx, id, flavour, need, Consumer::Local { origin }, trace).is_ok() {
+            if capacity.take(cx, id, flavour, need, Taker::Local { origin }, trace).is_ok() {
                 return Some(id);
             }
         }
@@ -273,7 +273,7 @@ fn take_kept(
         return Err(Refusal::new(Code::Unavailable, "no offer of this node can run the workload"));
     };
 
-    match capacity.take(cx, id, flavour, selector.need(), Consumer::Local { origin }, trace) {
+    match capacity.take(cx, id, flavour, selector.need(), Taker::Local { origin }, trace) {
         Ok(_) => Ok(()),
         Err(refusal) => Err(Refusal::new(Code::Unavailable, refusal.text())),
     }

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     allocation::Role,
-    capacity::{Capacity, Consumer},
+    capacity::{Capacity, Taker},
     messages::{Context, Effect},
 };
 
@@ -60,7 +60,7 @@ impl Buyer {
                 return self.requests.fail(cx, id, Refusal::new(Code::Unavailable, text));
             }
             let hold = self.orders.new_local_id(origin);
-            if let Err(refusal) = capacity.take(cx, hold, flavour, more, Consumer::Local { origin }, Trace::None) {
+            if let Err(refusal) = capacity.take(cx, hold, flavour, more, Taker::Local { origin }, Trace::None) {
                 let reclaimable = capacity.flavour(&flavour).as_ref().and_then(Probe::reclaimable);
                 if reclaimable.is_some_and(|room| room.holds(&more).is_ok()) {
                     return self.requests.pass_probe(cx, id);

@@ -413,7 +413,7 @@ impl Search {
 
     /// Explains to the user why the search has found no capacity.
     pub(crate) fn refusal(&self) -> Refusal {
-        // A stub only lets a customer reach its data, which isn't enough for a search that wants to run something.
+        // A stub only lets a borrower reach its data, which isn't enough for a search that wants to run something.
         if let Some(stub) = self.stub
             && !self.is_idle()
         {

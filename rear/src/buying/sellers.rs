@@ -145,7 +145,7 @@ impl Sellers {
         let is_withheld = matches!(refusal.code(), Code::Unavailable | Code::NotFound | Code::PriceTooLow);
         let is_ordering = matches!(request.stage, Stage::Reserving(_));
         if is_ordering && is_withheld {
-            // A paused lender shows nothing as free, but still gets orders from buyers with data there. It may refuse
+            // A paused provider shows nothing as free, but still gets orders from buyers with data there. It may refuse
             // them.
             if search.data.is_some() && refusal.code() == Code::Unavailable && !attempt.direct {
                 return;

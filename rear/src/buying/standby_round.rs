@@ -1,7 +1,7 @@
 //! The standby orders of one search: which orders are left to place, and which were accepted.
 //!
 //! A *target* is a full offer that gets such an order. On a machine of this node's own domain, the order *preempts*
-//! guests. At a lender, or where colleagues have to make room, the order waits for a turn.
+//! guests. At a provider, or where colleagues have to make room, the order waits for a turn.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,7 +12,7 @@ use rear_proto::{Code, Flavour, Refusal, lending::LendingTerms};
 use super::{attempt::Attempt, packing::PackingCost};
 
 /// The most offers at which a borrower waits. With only one, a single long task could hold it up.
-const MAX_LENDERS: usize = 4;
+const MAX_PROVIDERS: usize = 4;
 /// The shortest pause before an order is repeated, whatever the provider asks for, so that repeats don't flood it.
 const SHORTEST_REPEAT_PAUSE: Span = Span::millis(500);
 /// The longest pause before an order is repeated, whatever the provider asks for, so that the order doesn't lapse.
@@ -44,7 +44,7 @@ pub(crate) struct Target {
     machine: Machine,
     pub(crate) origin: FlavourId,
     /// The name of the offer's domain; `None` for this node's own domain.
-    lender: Option<String>,
+    provider: Option<String>,
     notice: Option<Span>,
     /// Whether other users of this domain have to make room.
     pub(crate) needs_colleagues: bool,
@@ -67,9 +67,9 @@ pub(crate) struct StandbyRound {
     pub(crate) accepted: Vec<Target>,
     /// Offers with free room that the search leaves to large workloads. They are only tried if no guests make room.
     pub(crate) spared: Vec<Attempt>,
-    /// Describes the closed lender that reopens first, or the full lender that has the search's data.
+    /// Describes the closed provider that reopens first, or the full provider that has the search's data.
     pub(crate) closure: Option<String>,
-    /// The time until that closed lender reopens.
+    /// The time until that closed provider reopens.
     pub(crate) reopens_in: Option<Span>,
     /// The target whose response is outstanding.
     asked: Option<Target>,
@@ -83,7 +83,7 @@ impl Target {
         Self {
             machine,
             origin: offer.origin,
-            lender: if is_own { None } else { Some(offer.domain.name.clone()) },
+            provider: if is_own { None } else { Some(offer.domain.name.clone()) },
             notice,
             is_confirmed: false,
             needs_colleagues: false,
@@ -94,7 +94,7 @@ impl Target {
 
     /// Returns whether an order at this target makes guests leave, instead of waiting for a turn.
     const fn preempts(&self) -> bool {
-        self.lender.is_none() && !self.needs_colleagues
+        self.provider.is_none() && !self.needs_colleagues
     }
 
     pub(crate) const fn site(&self) -> Site {
@@ -111,7 +111,7 @@ impl StandbyRound {
         while let Some(target) = self.queue.pop_front() {
             // One preemption is enough, since it is sure to make room. A turn may take long, so several are awaited.
             let is_preempting = self.preemption().is_some();
-            let has_enough_turns = !target.preempts() && self.accepted.len() >= MAX_LENDERS;
+            let has_enough_turns = !target.preempts() && self.accepted.len() >= MAX_PROVIDERS;
             if is_preempting || has_enough_turns || self.is_accepted(target.origin) {
                 continue;
             }
@@ -185,7 +185,7 @@ impl StandbyRound {
         } else if !self.accepted.is_empty() {
             (Outlook::NextInLine, self.describe_turns())
         } else if ordinary.code() == Code::Unavailable {
-            // A closed lender only explains a lack of room. Any other refusal is more specific, and must not be hidden.
+            // A closed provider only explains a lack of room. Any other refusal is more specific, and must not be hidden.
             (Outlook::Closed { left: self.reopens_in }, self.closure.clone()?)
         } else {
             return None;
@@ -198,11 +198,11 @@ impl StandbyRound {
 
     /// Tells the user where the workload waits for a turn.
     fn describe_turns(&self) -> String {
-        let lenders: BTreeSet<_> =
-            self.accepted.iter().map(|target| target.lender.as_deref().unwrap_or("this domain's machines")).collect();
-        let lenders = Vec::from_iter(lenders).join(", ");
+        let providers: BTreeSet<_> =
+            self.accepted.iter().map(|target| target.provider.as_deref().unwrap_or("this domain's machines")).collect();
+        let providers = Vec::from_iter(providers).join(", ");
         let other = if self.accepted.iter().any(|target| target.needs_colleagues) { "user" } else { "borrower" };
-        format!("the workload is first in the queue at {lenders}, and will start when another {other}'s task ends")
+        format!("the workload is first in the queue at {providers}, and will start when another {other}'s task ends")
     }
 
     fn is_accepted(&self, origin: FlavourId) -> bool {

@@ -6,7 +6,7 @@
 //! | buyer | stands by | at |
 //! |---|---|---|
 //! | an owner | before it pays for another offer | one machine, chosen by [packing](super::packing) and youngest guests |
-//! | a borrower | when nothing else is left | several lenders |
+//! | a borrower | when nothing else is left | several providers |
 //! | either | when nothing else is left | several *shared* machines, on which other members run jobs |
 
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -107,8 +107,8 @@ impl Buyer {
         let first_closed = first_to_reopen(&lent);
         let reopens_in = first_closed.and_then(|(closed, _)| closed.until).map(|until| cx.now.until(until));
         let closure = match first_closed {
-            Some((closed, lender)) => Some(closed.sentence(lender, cx.now)),
-            None => explain_full_lender(search, &lent),
+            Some((closed, provider)) => Some(closed.sentence(provider, cx.now)),
+            None => explain_full_provider(search, &lent),
         };
 
         // This domain's own machines come first. Elsewhere the search has to wait for a turn, which replicas that must
@@ -116,10 +116,10 @@ impl Buyer {
         let mut targets = self.own_machines(capacity, search, own);
         if search.standby.scope == Scope::All && search.options.siblings.is_zero() {
             let open = lent.into_iter().filter(|candidate| candidate.flavour.lending.closed.is_none()).collect();
-            let mut lenders: Vec<_> = self.targets(capacity, search, open).chain(shared).collect();
-            self.waitlists.skip_declined(cx.now, &search.selector.need(), &mut lenders);
-            lenders.retain(|lender| !search.options.avoids(lender.site()));
-            targets.extend(lenders);
+            let mut providers: Vec<_> = self.targets(capacity, search, open).chain(shared).collect();
+            self.waitlists.skip_declined(cx.now, &search.selector.need(), &mut providers);
+            providers.retain(|provider| !search.options.avoids(provider.site()));
+            targets.extend(providers);
         }
 
         let Some(search) = self.requests.search_mut(&id) else { return };
@@ -281,7 +281,7 @@ impl Buyer {
     }
 }
 
-/// Returns the closure that ends first among the offers of lenders, with the name of that lender's domain.
+/// Returns the closure that ends first among the offers of providers, with the name of that provider's domain.
 fn first_to_reopen(lent: &[Candidate]) -> Option<(Closed, &String)> {
     let closures = lent.iter().filter_map(|Candidate { flavour, .. }| {
         let closed = flavour.lending.closed?;
@@ -290,8 +290,8 @@ fn first_to_reopen(lent: &[Candidate]) -> Option<(Closed, &String)> {
     closures.min_by_key(|(closed, _)| closed.until.unwrap_or(Time::MAX))
 }
 
-/// Returns an explanation for the user if a search returns to its data, and the lender that has the data is full.
-fn explain_full_lender(search: &Search, lent: &[Candidate]) -> Option<String> {
+/// Returns an explanation for the user if a search returns to its data, and the provider that has the data is full.
+fn explain_full_provider(search: &Search, lent: &[Candidate]) -> Option<String> {
     if search.data.is_none() || search.silent > 0 {
         return None;
     }

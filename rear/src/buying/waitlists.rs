@@ -17,7 +17,7 @@ use crate::{
 /// orders.
 const SEARCH_INTERVAL: Span = Span::secs(30);
 /// How long a borrower doesn't ask an offer again that has declined its order. The pause is multiplied by the number of
-/// full offers that the borrower knows, so that a large pool gets no more orders than a single lender.
+/// full offers that the borrower knows, so that a large pool gets no more orders than a single provider.
 const DECLINED_RETRY_PAUSE: Span = Span::secs(10);
 /// The longest such pause, which is half of the time after which a slot changes hands.
 const LONGEST_DECLINED_PAUSE: Span = Span::secs(300);
@@ -130,10 +130,10 @@ impl Waitlists {
         }
     }
 
-    /// Removes the lenders that have recently declined an order that was no larger than `need`.
-    pub(super) fn skip_declined(&self, now: Time, need: &Resources, lenders: &mut Vec<Target>) {
-        let pause = DECLINED_RETRY_PAUSE.times(lenders.len() as u64).min(LONGEST_DECLINED_PAUSE);
-        lenders.retain(|lender| match self.declined.get(&lender.origin) {
+    /// Removes the providers that have recently declined an order that was no larger than `need`.
+    pub(super) fn skip_declined(&self, now: Time, need: &Resources, providers: &mut Vec<Target>) {
+        let pause = DECLINED_RETRY_PAUSE.times(providers.len() as u64).min(LONGEST_DECLINED_PAUSE);
+        providers.retain(|provider| match self.declined.get(&provider.origin) {
             Some(declined) => now.since(declined.at) >= pause || need.holds(&declined.need).is_err(),
             None => true,
         });

@@ -51,7 +51,7 @@ impl Allocations {
 
     /// Returns the allocations, recently freed ones last.
     pub(crate) fn with_released(&self) -> impl Iterator<Item = &Allocation> {
-        // A customer that returns to its data gets the same id again, which must not be listed twice.
+        // A borrower that returns to its data gets the same id again, which must not be listed twice.
         self.living().chain(self.released.iter().filter(|freed| !self.living.contains_key(&freed.id)))
     }
 
@@ -114,7 +114,7 @@ impl Allocations {
         Quantity::bytes(charged).saturating_sub(allocation.resources.storage)
     }
 
-    /// Returns the storage of a flavour that belongs to kept data, or to customers who have returned to their data.
+    /// Returns the storage of a flavour that belongs to kept data, or to borrowers who have returned to their data.
     pub(super) fn for_data(&self, flavour: &FlavourId) -> Quantity {
         let parts = self.parts_of(flavour).filter(|part| part.kept.is_some() || !part.custody.assured.is_zero());
         sum(parts.map(|part| part.resources)).storage
@@ -163,7 +163,7 @@ impl Allocations {
         let flavour = allocation.role.flavour();
         let replaced = self.living.insert(id, allocation);
 
-        // A customer may return to its data through another offer, which moves the allocation to that flavour.
+        // A borrower may return to its data through another offer, which moves the allocation to that flavour.
         if let Some(earlier_flavour) = replaced.and_then(|earlier| earlier.role.flavour()) {
             self.parts.remove(&(earlier_flavour, id));
         }

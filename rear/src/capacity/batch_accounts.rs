@@ -1,10 +1,10 @@
 //! Orders for capacity that comes from somebody's account at a batch system.
 
 use kernel::Time;
-use manager_messages::{Customer, allocations};
+use manager_messages::{Borrower, allocations};
 use rear_proto::{Code, Properties, Refusal};
 
-use super::{Capacity, Consumer};
+use super::{Capacity, Taker};
 
 impl Capacity {
     /// Refuses an order of another user than the account's, and any order for capacity that has yet to be requested.
@@ -12,10 +12,10 @@ impl Capacity {
         &mut self,
         now: Time,
         properties: &Properties,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
     ) -> Result<(), Refusal> {
-        let Consumer::Remote { customer, holder, is_probe, .. } = consumer else { return Ok(()) };
-        let own_holder = holder.filter(|_| matches!(customer, Customer::Domain));
+        let Taker::Remote { borrower, holder, is_probe, .. } = taker else { return Ok(()) };
+        let own_holder = holder.filter(|_| matches!(borrower, Borrower::Domain));
         if !allocations::serves(properties, own_holder) {
             return Err(Refusal::new(Code::Unavailable, "this machine belongs to another user's cluster account"));
         }

@@ -65,7 +65,7 @@ impl Engine {
     }
 
     /// Returns an offer as other nodes see it during a pause. An offer with nothing left to sell is only listed if
-    /// customers have kept data in it.
+    /// borrowers have kept data in it.
     pub(super) fn restrict(&self, allocations: &Allocations, offer: &Offer, mut flavour: Flavour) -> Option<Flavour> {
         let Some(pause) = self.pause_of(offer) else { return Some(flavour) };
         if pause == Pause::Unusable

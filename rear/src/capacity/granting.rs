@@ -5,14 +5,14 @@
 //! collectors may run on top of an offer. They only buy the storage that their results are assured of.
 
 use kernel::{AllocationId, FlavourId, Quantity, Resources, Span, planted::Bug};
-use manager_messages::{COLLECTOR_CPU, COLLECTOR_MEMORY, Customer, ToContract, is_storage_only};
+use manager_messages::{Borrower, COLLECTOR_CPU, COLLECTOR_MEMORY, ToContract, is_storage_only};
 use rear_proto::{
     Code, Epoch, Flavour, Refusal, Row, Table, Trace, partition,
     price::{Currency, Money, Period, Rate},
     story::Action,
 };
 
-use super::{Capacity, consumer::Consumer, shortfalls::User};
+use super::{Capacity, shortfalls::User, taker::Taker};
 use crate::{
     allocation::{Allocation, Custody, Guest, KeptData, Role, Status},
     messages::{Context, Effect},
@@ -31,7 +31,7 @@ pub(crate) struct Grant {
 impl Capacity {
     /// Takes a partition of an own flavour. No other function takes capacity.
     ///
-    /// Repeating a granted request returns the same grant and changes nothing. The consumer may have seen an older
+    /// Repeating a granted request returns the same grant and changes nothing. The taker may have seen an older
     /// epoch of the flavour, because only the available capacity matters.
     ///
     /// # Errors
@@ -43,35 +43,35 @@ impl Capacity {
         id: AllocationId,
         flavour: FlavourId,
         part: Resources,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
         trace: Trace,
     ) -> Result<Grant, Refusal> {
         // A known id means that the order either returns to kept data, or is a repeat.
         let kept = match self.allocations.get(&id) {
             Some(old) if old.status == Status::Kept => Some(old.clone()),
-            Some(old) => return repeated_grant(old, flavour, &part, consumer),
+            Some(old) => return repeated_grant(old, flavour, &part, taker),
             None => None,
         };
 
-        // An empty partition runs nothing, so a customer may visit its data even if nothing is free or on offer.
+        // An empty partition runs nothing, so a borrower may visit its data even if nothing is free or on offer.
         let visited = if part.is_zero() { kept.as_ref() } else { None };
         let flavour = visited.and_then(|data| data.role.flavour()).unwrap_or(flavour);
         let (price, guest) = match visited {
-            Some(_) => (price_of_visit(consumer), None),
-            None => self.make_room(cx, flavour, &part, consumer, kept.as_ref())?,
+            Some(_) => (price_of_visit(taker), None),
+            None => self.make_room(cx, flavour, &part, taker, kept.as_ref())?,
         };
 
         let epoch = self.offers.next_epoch();
-        let mut allocation = match consumer {
-            Consumer::Remote { buyer, name, customer, workload, .. } => Allocation {
-                custody: Custody { name: Some(name), customer: Some(customer.clone()), ..Custody::default() },
+        let mut allocation = match taker {
+            Taker::Remote { buyer, name, borrower, workload, .. } => Allocation {
+                custody: Custody { name: Some(name), borrower: Some(borrower.clone()), ..Custody::default() },
                 guest,
                 workload,
                 ..Allocation::new(id, Role::Node { flavour, buyer, price, granted: epoch }, part)
             },
-            Consumer::Local { origin } => Allocation {
+            Taker::Local { origin } => Allocation {
                 status: Status::Active,
-                custody: Custody { customer: Some(Customer::Domain), ..Custody::default() },
+                custody: Custody { borrower: Some(Borrower::Domain), ..Custody::default() },
                 guest,
                 ..Allocation::new(id, Role::Local { flavour, origin }, part)
             },
@@ -80,13 +80,13 @@ impl Capacity {
             inherit_data(&mut allocation, kept);
         }
         // After a loan has ended, an order doesn't name the terms under which the data counts, so a visit keeps the
-        // stored customer.
-        if let Some(customer) = visited.and_then(|data| data.custody.customer.clone()) {
-            allocation.custody.customer = Some(customer);
+        // stored borrower.
+        if let Some(borrower) = visited.and_then(|data| data.custody.borrower.clone()) {
+            allocation.custody.borrower = Some(borrower);
         }
         allocation.apply_retention(self.retention);
 
-        if let Consumer::Remote { name, .. } = consumer {
+        if let Taker::Remote { name, .. } = taker {
             cx.emit(Effect::Contract(ToContract::DataAt { name, allocation: Some(id) }));
             report_step(cx, trace, Action::FlavourReduced);
         }
@@ -95,13 +95,13 @@ impl Capacity {
         let has_devices = !allocation.devices.is_empty();
 
         // A firm sale to another domain can't end early, so it takes no part in turns.
-        let takes_turns = guest.is_some() || consumer.borrower().is_none();
-        if takes_turns && let Consumer::Remote { holder: Some(holder), .. } = consumer {
+        let takes_turns = guest.is_some() || taker.borrower().is_none();
+        if takes_turns && let Taker::Remote { holder: Some(holder), .. } = taker {
             allocation.tenure = self.begin_tenure(cx.now, flavour, holder);
         }
         self.put(cx, allocation);
 
-        // If the customer has returned through another offer, its data no longer takes storage from the earlier offer.
+        // If the borrower has returned through another offer, its data no longer takes storage from the earlier offer.
         if let Some(earlier_flavour) = kept.and_then(|data| data.role.flavour())
             && earlier_flavour != flavour
         {
@@ -112,7 +112,7 @@ impl Capacity {
             self.announce_gpus(cx, Some(flavour));
         }
 
-        self.note_served(cx, id, consumer.borrower(), consumer.standby());
+        self.note_served(cx, id, taker.borrower(), taker.standby());
         Ok(Grant { price, epoch, notice: guest.map(|guest| guest.notice), repeated: false })
     }
 
@@ -126,10 +126,10 @@ impl Capacity {
         cx: &mut Context<'_>,
         flavour: FlavourId,
         part: &Resources,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
         kept: Option<&Allocation>,
     ) -> Result<(Rate, Option<Guest>), Refusal> {
-        // A problem with the container engine doesn't keep a customer from its data.
+        // A problem with the container engine doesn't keep a borrower from its data.
         if kept.is_none()
             && let Some(offer) = self.offers.get_listed(&flavour)
         {
@@ -138,23 +138,23 @@ impl Capacity {
         let Some(mut offered) = self.offers.unpaused(&self.allocations, &flavour) else {
             return Err(Refusal::new(Code::NotFound, format!("offer {flavour} is not available from this node")));
         };
-        self.check_account(cx.now, &offered.properties, consumer)?;
-        let user = User::ordering(flavour, consumer);
+        self.check_account(cx.now, &offered.properties, taker)?;
+        let user = User::ordering(flavour, taker);
         self.shortfalls.check(&self.offers, &self.allocations, cx.now, user, part, kept)?;
 
         let is_extra_collector = is_storage_only(part) && kept.is_some_and(|data| data.is_slot);
         if is_extra_collector {
             self.terms.check_extra_collector(&self.allocations, &offered)?;
         } else {
-            check_partition(&offered, part, consumer)?;
+            check_partition(&offered, part, taker)?;
         }
-        let price = price_for(&offered, part, consumer)?;
+        let price = price_for(&offered, part, taker)?;
 
         // A buyer that returns to its data is assured of the storage, so it only needs room for the rest.
         let wanted = if kept.is_some() { Resources { storage: Quantity::ZERO, ..*part } } else { *part };
-        let borrower = consumer.borrower();
+        let borrower = taker.borrower();
         let room =
-            self.queue.room_for(&self.offers, &self.allocations, &self.terms, &offered, borrower, consumer.standby());
+            self.queue.room_for(&self.offers, &self.allocations, &self.terms, &offered, borrower, taker.standby());
 
         // An order that would fit anyway is an ordinary guest, however small it is.
         let lacks_room = room.holds(&wanted).is_err();
@@ -170,9 +170,9 @@ impl Capacity {
         }
 
         // An order that exceeds its domain's quota can only wait for a colleague's slot.
-        if let Consumer::Remote { excess: Some(_), .. } = consumer {
+        if let Taker::Remote { excess: Some(_), .. } = taker {
             let mut refusal = Refusal::new(Code::Unavailable, "the borrower's domain has used up its quota");
-            refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
+            refusal.retry_after = self.queue_order(cx, flavour, wanted, taker);
             return Err(refusal);
         }
 
@@ -182,19 +182,18 @@ impl Capacity {
         } else {
             room
         };
-        let storage =
-            self.storage.storage_for(&self.offers, &self.allocations, &offered, part.storage, consumer, kept)?;
+        let storage = self.storage.storage_for(&self.offers, &self.allocations, &offered, part.storage, taker, kept)?;
         let available = Resources { storage, ..offered.available };
         if let Err(shortage) = available.holds(part)
             && !Bug::SkipHoldCheck.is_active()
         {
             let mut refusal = Refusal::new(Code::Unavailable, format!("offer {flavour}: {shortage}"));
             if available.holds(&wanted).is_err() {
-                refusal.retry_after = self.queue_order(cx, flavour, wanted, consumer);
+                refusal.retry_after = self.queue_order(cx, flavour, wanted, taker);
             }
             return Err(refusal);
         }
-        self.displace(cx, flavour, &available, part, consumer)?;
+        self.displace(cx, flavour, &available, part, taker)?;
 
         let guest = match (borrower, self.terms.notice_of(&offered)) {
             (Some(domain), Some(notice)) => Some(Guest { domain, notice, since: cx.now, is_collector, leaving: None }),
@@ -214,11 +213,11 @@ impl Capacity {
         flavour: FlavourId,
         available: &Resources,
         part: &Resources,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
     ) -> Result<(), Refusal> {
-        let buyer = match consumer {
-            Consumer::Remote { buyer, .. } => Some(buyer),
-            Consumer::Local { .. } => None,
+        let buyer = match taker {
+            Taker::Remote { buyer, .. } => Some(buyer),
+            Taker::Local { .. } => None,
         };
         let Some(displaced) = self.allocations.unused().displaced(&flavour, available, part, buyer) else {
             let text = format!(
@@ -272,7 +271,7 @@ impl Capacity {
         let flavour = allocation.role.flavour();
         let had_devices = !allocation.devices.is_empty();
 
-        // Remember the reserved storage before it shrinks: the customer always gets that much when it returns.
+        // Remember the reserved storage before it shrinks: the borrower always gets that much when it returns.
         allocation.custody.assured = allocation.custody.assured.max(allocation.resources.storage);
         allocation.resources = Resources { storage: Quantity::bytes(kept.bytes), ..Resources::default() };
         allocation.status = Status::Kept;
@@ -330,17 +329,17 @@ pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
     }
 }
 
-/// Carries the data's terms over from a kept allocation to the allocation with which the customer returns to the data.
+/// Carries the data's terms over from a kept allocation to the allocation with which the borrower returns to the data.
 fn inherit_data(allocation: &mut Allocation, kept: &Allocation) {
     allocation.custody = Custody {
         name: allocation.custody.name,
-        customer: allocation.custody.customer.take(),
+        borrower: allocation.custody.borrower.take(),
         assured: kept.custody.assured.max(allocation.resources.storage),
         ..kept.custody.clone()
     };
     allocation.is_slot = kept.is_slot;
 
-    // The data keeps its retention period until its customer is certainly back. A sale is inactive until it is peered.
+    // The data keeps its retention period until its borrower is certainly back. A sale is inactive until it is peered.
     if allocation.status == Status::Inactive {
         allocation.kept = kept.kept;
         allocation.awaits_upgrade = kept.awaits_upgrade;
@@ -348,11 +347,11 @@ fn inherit_data(allocation: &mut Allocation, kept: &Allocation) {
 }
 
 /// Checks that an order is a valid partition of its offer.
-fn check_partition(offered: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<(), Refusal> {
+fn check_partition(offered: &Flavour, part: &Resources, taker: Taker<'_>) -> Result<(), Refusal> {
     // This node may take any amount, and so may a probe, as long as it asks for something.
-    let may_take_any_amount = match consumer {
-        Consumer::Remote { is_probe, .. } => is_probe && !part.is_zero(),
-        Consumer::Local { .. } => true,
+    let may_take_any_amount = match taker {
+        Taker::Remote { is_probe, .. } => is_probe && !part.is_zero(),
+        Taker::Local { .. } => true,
     };
     if may_take_any_amount {
         return Ok(());
@@ -368,19 +367,19 @@ fn check_partition(offered: &Flavour, part: &Resources, consumer: Consumer<'_>) 
 }
 
 /// Returns the price of a visit to kept data: zero, in the buyer's currency if there is a buyer.
-fn price_of_visit(consumer: Consumer<'_>) -> Rate {
-    match consumer {
-        Consumer::Remote { ceiling, .. } => Rate { amount: Money(0), ..ceiling },
-        Consumer::Local { .. } => Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour },
+fn price_of_visit(taker: Taker<'_>) -> Rate {
+    match taker {
+        Taker::Remote { ceiling, .. } => Rate { amount: Money(0), ..ceiling },
+        Taker::Local { .. } => Rate { amount: Money(0), currency: Currency::EUR, period: Period::Hour },
     }
 }
 
 /// Returns the price of a partition, after checking that it is within the buyer's ceiling.
-fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<Rate, Refusal> {
+fn price_for(flavour: &Flavour, part: &Resources, taker: Taker<'_>) -> Result<Rate, Refusal> {
     let price = flavour.price_of(part).ok_or_else(|| {
         Refusal::new(Code::TooLarge, format!("offer {}: the price of {part} is too large to compute", flavour.id))
     })?;
-    let Consumer::Remote { ceiling, .. } = consumer else { return Ok(price) };
+    let Taker::Remote { ceiling, .. } = taker else { return Ok(price) };
     match price.within(&ceiling) {
         Some(true) => Ok(price),
         Some(false) if Bug::IgnoreCeiling.is_active() => Ok(price),
@@ -400,14 +399,14 @@ fn repeated_grant(
     old: &Allocation,
     ordered_flavour: FlavourId,
     part: &Resources,
-    consumer: Consumer<'_>,
+    taker: Taker<'_>,
 ) -> Result<Grant, Refusal> {
     if old.status == Status::Released {
         return Err(Refusal::new(Code::Closed, format!("allocation {} has been released", old.id)));
     }
 
     if let Role::Node { flavour, buyer, price, granted } = old.role
-        && let Consumer::Remote { buyer: requester, .. } = consumer
+        && let Taker::Remote { buyer: requester, .. } = taker
         && flavour == ordered_flavour
         && buyer == requester
         && old.resources == *part

@@ -2,7 +2,7 @@
 //!
 //! A GPU belongs to one allocation, until that allocation is freed or has only data left.
 //!
-//! A *stub* is an empty flavour that takes the place of a withdrawn offer, so that customers can still find their data.
+//! A *stub* is an empty flavour that takes the place of a withdrawn offer, so that borrowers can still find their data.
 
 mod own_flavour;
 

@@ -14,8 +14,8 @@ use rear_proto::{Refusal, lending::NoticeCause};
 
 use super::{
     Capacity,
-    consumer::Consumer,
     queue::{StandbyOrder, Turn},
+    taker::Taker,
 };
 use crate::{
     allocation::{Allocation, Tenure},
@@ -60,10 +60,10 @@ impl Capacity {
         cx: &mut Context<'_>,
         flavour: FlavourId,
         part: Resources,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
     ) -> Option<Span> {
-        let Consumer::Remote { standby: Some(id), is_probe: false, holder, excess, .. } = consumer else { return None };
-        let order = StandbyOrder::new(cx.now, id, flavour, part, consumer.borrower());
+        let Taker::Remote { standby: Some(id), is_probe: false, holder, excess, .. } = taker else { return None };
+        let order = StandbyOrder::new(cx.now, id, flavour, part, taker.borrower());
 
         // If the order exceeds its domain's quota, it wouldn't help if guests of other domains left.
         if excess.is_none()

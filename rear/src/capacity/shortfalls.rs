@@ -7,7 +7,7 @@
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
 use rear_proto::{Code, Refusal};
 
-use super::{allocations::Allocations, consumer::Consumer, offers::Offers};
+use super::{allocations::Allocations, offers::Offers, taker::Taker};
 use crate::allocation::{Allocation, Role};
 
 /// The pause after the first shortfall, which is long enough for a slow provisioner of volumes. Each further shortfall
@@ -50,10 +50,10 @@ pub(super) struct User {
 }
 
 impl User {
-    pub(super) const fn ordering(flavour: FlavourId, consumer: Consumer<'_>) -> Self {
-        match consumer {
-            Consumer::Remote { buyer, workload, .. } => Self { flavour, buyer: Some(buyer), workload },
-            Consumer::Local { origin } => Self { flavour, buyer: None, workload: Some(origin) },
+    pub(super) const fn ordering(flavour: FlavourId, taker: Taker<'_>) -> Self {
+        match taker {
+            Taker::Remote { buyer, workload, .. } => Self { flavour, buyer: Some(buyer), workload },
+            Taker::Local { origin } => Self { flavour, buyer: None, workload: Some(origin) },
         }
     }
 
@@ -68,7 +68,7 @@ impl User {
     }
 }
 
-/// Returns the explanation for a customer. It continues the sentence "the workload was".
+/// Returns the explanation for a borrower. It continues the sentence "the workload was".
 pub(crate) fn no_room() -> Refusal {
     Refusal::new(
         Code::Evicted,

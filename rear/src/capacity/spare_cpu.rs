@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, FlavourId, Key};
-use manager_messages::{Customer, Share, ToVfabric};
+use manager_messages::{Borrower, Share, ToVfabric};
 use rear_proto::burst::SpareCpu;
 
 use super::{allocations::Allocations, offers::Offers};
@@ -28,7 +28,7 @@ impl Burstable {
     pub(super) fn add(&mut self, allocation: &Allocation) -> bool {
         // A contract with a price only gets what it pays for, and a buyer whose CPU limit is unknown only gets what it
         // has reserved.
-        let has_known_limit = matches!(allocation.custody.customer, Some(Customer::Domain | Customer::Partner(_)));
+        let has_known_limit = matches!(allocation.custody.borrower, Some(Borrower::Domain | Borrower::Partner(_)));
         let may_burst = allocation.is_local() || (allocation.is_free() && has_known_limit);
         if may_burst {
             self.sent.insert(allocation.id, None);
@@ -50,7 +50,7 @@ impl Burstable {
             let Some(allocation) = allocations.get(&id) else { continue };
             let Some(flavour) = allocation.role.flavour() else { continue };
             let of_offer = *of_offers.entry(flavour).or_insert_with(|| unreserved_cpu(offers, allocations, &flavour));
-            let of_customer = match allocation.share() {
+            let of_borrower = match allocation.share() {
                 Some(share) => {
                     *of_partners.entry((share.partner, &share.zone)).or_insert_with(|| cpu_left_for(allocations, share))
                 }
@@ -58,7 +58,7 @@ impl Burstable {
                 None => (Key([0; 16]), u64::MAX),
             };
 
-            let spare = SpareCpu::new((flavour, of_offer), of_customer);
+            let spare = SpareCpu::new((flavour, of_offer), of_borrower);
             if *sent != Some(spare) {
                 *sent = Some(spare);
                 cx.emit(Effect::Vfabric(ToVfabric::SpareCpu { allocation: id, spare }));

@@ -2,17 +2,17 @@
 //! real size.
 //!
 //! A shortage of storage refuses new volumes and limits further writing. It never deletes data, and never keeps a
-//! customer from its data. A *share* is a partner's terms in a zone, which may include a storage limit.
+//! borrower from its data. A *share* is a partner's terms in a zone, which may include a storage limit.
 
 mod budgets;
 
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, DomainKey, FlavourId, NodeId, Quantity};
-use manager_messages::{Customer, Share, ToVfabric};
+use manager_messages::{Borrower, Share, ToVfabric};
 use rear_proto::{Code, Flavour, Refusal, operator::ZoneId};
 
-use super::{allocations::Allocations, consumer::Consumer, offers::Offers};
+use super::{allocations::Allocations, offers::Offers, taker::Taker};
 use crate::{
     allocation::{Allocation, Expiry, Status},
     config::Config,
@@ -51,7 +51,7 @@ struct Writer {
 }
 
 /// The party that kept data counts for. Once there is too much kept data, only the parties that keep at least an equal
-/// part are refused, so that one customer's data can't lock out all the others.
+/// part are refused, so that one borrower's data can't lock out all the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum DataOwner {
     Partner(DomainKey),
@@ -74,25 +74,25 @@ impl Storage {
     /// Returns the storage that is available to an order, which may return to `kept` data.
     ///
     /// # Errors
-    /// `QuotaExceeded` if the order exceeds its customer's storage limit, or if the customer keeps too much data here.
+    /// `QuotaExceeded` if the order exceeds its borrower's storage limit, or if the borrower keeps too much data here.
     pub(super) fn storage_for(
         &self,
         offers: &Offers,
         allocations: &Allocations,
         offered: &Flavour,
         wanted: Quantity,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
         kept: Option<&Allocation>,
     ) -> Result<Quantity, Refusal> {
-        let (data_owner, share) = match consumer {
-            Consumer::Remote { customer: Customer::Partner(share), .. } => {
+        let (data_owner, share) = match taker {
+            Taker::Remote { borrower: Borrower::Partner(share), .. } => {
                 (DataOwner::Partner(share.partner), Some(share))
             }
-            Consumer::Remote { buyer, .. } => (DataOwner::Node(buyer), None),
-            Consumer::Local { .. } => (DataOwner::Node(offers.me()), None),
+            Taker::Remote { buyer, .. } => (DataOwner::Node(buyer), None),
+            Taker::Local { .. } => (DataOwner::Node(offers.me()), None),
         };
         match kept {
-            // A returning customer always gets the storage that it had before, whatever has been sold since.
+            // A returning borrower always gets the storage that it had before, whatever has been sold since.
             Some(kept) if is_assured(kept, wanted) => return Ok(offered.available.storage.max(wanted)),
             Some(_) => {}
             None => self.check_kept(offers, allocations, &offered.id, wanted, data_owner)?,
@@ -125,7 +125,7 @@ impl Storage {
         Ok(offered.base.storage.saturating_sub(used_by_others))
     }
 
-    /// Checks a new order against the limits on kept data. Once a limit is exceeded, only the customers who keep the
+    /// Checks a new order against the limits on kept data. Once a limit is exceeded, only the borrowers who keep the
     /// most are refused.
     fn check_kept(
         &self,

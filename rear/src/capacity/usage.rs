@@ -1,7 +1,7 @@
 //! Handles reports on how allocations are really used, and tells the Virtual Fabric the limits that follow from them.
 
 use kernel::{AllocationId, Time};
-use manager_messages::{Customer, DiskUse, Share, ToVfabric};
+use manager_messages::{Borrower, DiskUse, Share, ToVfabric};
 use rear_proto::unused::UnusedSale;
 
 use super::Capacity;
@@ -48,7 +48,7 @@ impl Capacity {
         }
 
         for (id, share) in changes {
-            self.update(cx, &id, |allocation| allocation.custody.customer = Some(Customer::Partner(share.clone())));
+            self.update(cx, &id, |allocation| allocation.custody.borrower = Some(Borrower::Partner(share.clone())));
             // The partner may have had no storage limit until now.
             self.storage.open_budget(&self.allocations, id);
             self.are_limits_stale = true;

@@ -2,7 +2,7 @@
 //! or after a restore from a backup. When in doubt, the data stays longer.
 
 use kernel::{AllocationId, ContractId, NodeId, Resources, Span, planted::Bug};
-use manager_messages::{Customer, Keep, ToContract};
+use manager_messages::{Borrower, Keep, ToContract};
 use rear_proto::data::Deletion;
 
 use super::{Custodian, delete_data};
@@ -17,27 +17,27 @@ impl Custodian {
     pub(crate) fn complete_sales(
         &self,
         capacity: &mut Capacity,
-        identify: impl Fn(NodeId, Option<ContractId>) -> (Customer, Option<AllocationId>),
+        identify: impl Fn(NodeId, Option<ContractId>) -> (Borrower, Option<AllocationId>),
     ) {
         let incomplete: Vec<_> = capacity
             .allocations()
             .living()
-            .filter(|allocation| allocation.custody.customer.is_none())
+            .filter(|allocation| allocation.custody.borrower.is_none())
             .cloned()
             .collect();
         for mut allocation in incomplete {
-            let (customer, name) = match allocation.role {
+            let (borrower, name) = match allocation.role {
                 Role::Node { buyer, .. } => {
-                    let (customer, name) = identify(buyer, allocation.contract);
+                    let (borrower, name) = identify(buyer, allocation.contract);
                     // The name must not be the id of an existing allocation.
                     let unused_name = name.filter(|name| capacity.allocation(name).is_none());
-                    (customer, Some(unused_name.unwrap_or(allocation.id)))
+                    (borrower, Some(unused_name.unwrap_or(allocation.id)))
                 }
-                Role::Local { .. } => (Customer::Domain, None),
+                Role::Local { .. } => (Borrower::Domain, None),
                 Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. } => continue,
             };
 
-            allocation.custody.customer = Some(customer);
+            allocation.custody.borrower = Some(borrower);
             allocation.custody.name = name;
             allocation.custody.kept_for = allocation.kept.map_or(Span::ZERO, |kept| kept.left);
             if allocation.status == Status::Kept {

@@ -1,7 +1,7 @@
 //! Ends allocations in the cases that concern several parts of the manager, because the capacity may be in use either
 //! by a buyer or by this node's own intents.
 //!
-//! The deadline of a notice is stored first, and applies whether or not the guest's customer can be reached.
+//! The deadline of a notice is stored first, and applies whether or not the guest's borrower can be reached.
 //!
 //! ```text
 //! review ── Vacate ──► V. Fabric ── Vacated, or the deadline ──► Evict ──► Contract ── Close ──► as at any other end

@@ -1,7 +1,7 @@
 //! Restores the parts from their rows, and gives back the allocations that nobody claims after a start.
 
 use kernel::{AllocationId, ContractId, FlavourId, NodeId, Time, planted::Bug};
-use manager_messages::{Customer, Keep, RemoteData};
+use manager_messages::{Borrower, Keep, RemoteData};
 use rear_proto::{Code, RecordError, Refusal, Table, message::EndReason, record};
 
 use super::Manager;
@@ -47,10 +47,10 @@ impl Manager {
     }
 
     /// Before the start: fills in the fields that are missing from allocations that an earlier version has stored.
-    /// Given a buyer and its contract, `identify` returns the customer and the name of the customer's data.
+    /// Given a buyer and its contract, `identify` returns the borrower and the name of the borrower's data.
     pub fn complete_sales(
         &mut self,
-        identify: impl Fn(NodeId, Option<ContractId>) -> (Customer, Option<AllocationId>),
+        identify: impl Fn(NodeId, Option<ContractId>) -> (Borrower, Option<AllocationId>),
     ) {
         self.custodian.complete_sales(&mut self.capacity, identify);
     }

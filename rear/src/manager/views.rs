@@ -1,7 +1,7 @@
 //! Read-only views of the manager's state, for the daemon and the simulator.
 
 use kernel::{AllocationId, ContractId, DomainKey, NodeId, Quantity, RequestId, Resources, Time};
-use manager_messages::{Customer, EngineState};
+use manager_messages::{Borrower, EngineState};
 use rear_proto::{Flavour, Selector, gpu::Device, lending::Closed, local::Candidate, operator::ZoneId};
 
 use super::Manager;
@@ -157,7 +157,7 @@ impl Manager {
     pub fn guests(&self) -> impl Iterator<Item = &Allocation> {
         self.living().filter(|allocation| {
             let is_sold = allocation.role.buyer().is_some() && allocation.status != Status::Kept;
-            let is_foreign = allocation.custody.customer != Some(Customer::Domain);
+            let is_foreign = allocation.custody.borrower != Some(Borrower::Domain);
             let is_collector = allocation.guest.is_some_and(|guest| guest.is_collector);
             is_sold && is_foreign && !allocation.resources.cpu.is_zero() && !is_collector
         })

@@ -1,19 +1,19 @@
 //! An eviction keeps a workload of another node off this machine, until the machine's owner undoes it.
 
 use kernel::{AllocationId, ContractId, DomainKey, Key, NodeId, Resources, Span, Time};
-use manager_messages::Customer;
+use manager_messages::Borrower;
 use rear_proto::{Code, Record, Refusal};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     allocation::{Allocation, Status},
-    capacity::Consumer,
+    capacity::Taker,
     messages::EvictionOrder,
 };
 
 /// The start of the keys of evictions in the table `starts`.
 pub const EVICTION_PREFIX: &[u8] = b"eviction/";
-/// The most characters of a reason, which has to fit into the customer's messages.
+/// The most characters of a reason, which has to fit into the borrower's messages.
 const MAX_REASON: usize = 160;
 /// How long this node refuses orders that may be for an evicted [`Unkeyed`] workload. This is long enough for that
 /// workload to find another provider, but shorter than the minute for which other workloads of the same size wait.
@@ -75,7 +75,7 @@ impl Eviction {
             Some(workload) => Subject::Keyed(workload),
             None => Subject::Unkeyed(Box::new(unkeyed)),
         };
-        Ok(Self { owner, name, reason, since: now, partner: partner_of(sale.custody.customer.as_ref()), subject })
+        Ok(Self { owner, name, reason, since: now, partner: partner_of(sale.custody.borrower.as_ref()), subject })
     }
 
     /// Returns the eviction's id, which is the same for repeated evictions of a workload.
@@ -91,7 +91,7 @@ impl Eviction {
         [EVICTION_PREFIX, &self.id().0].concat()
     }
 
-    /// Returns what the workload's customer is told. `domain` is the name of this node's domain.
+    /// Returns what the workload's borrower is told. `domain` is the name of this node's domain.
     pub(crate) fn refusal(&self, domain: &str) -> Refusal {
         let reason = self.reason.as_ref().map_or_else(String::new, |reason| format!(": \"{reason}\""));
         Refusal::new(Code::Evicted, format!("stopped by the machine's owner ({domain}){reason}"))
@@ -105,31 +105,25 @@ impl Eviction {
         };
         is_meant
             && matches!(sale.status, Status::Inactive | Status::Active)
-            && self.is_of(sale.custody.customer.as_ref(), sale.role.buyer())
+            && self.is_of(sale.custody.borrower.as_ref(), sale.role.buyer())
     }
 
     /// Returns whether to refuse an order. `kept` is the allocation with the data to which the order returns.
-    pub(crate) fn refuses(
-        &self,
-        now: Time,
-        consumer: Consumer<'_>,
-        size: &Resources,
-        kept: Option<AllocationId>,
-    ) -> bool {
-        let Consumer::Remote { buyer, customer, workload, .. } = consumer else { return false };
+    pub(crate) fn refuses(&self, now: Time, taker: Taker<'_>, size: &Resources, kept: Option<AllocationId>) -> bool {
+        let Taker::Remote { buyer, borrower, workload, .. } = taker else { return false };
         let is_meant = match (&self.subject, kept) {
             (Subject::Keyed(evicted), _) => workload == Some(*evicted),
             (Subject::Unkeyed(unkeyed), Some(kept)) => unkeyed.size == *size && unkeyed.allocation == kept,
             // Any order of the same size may be for the evicted workload, so such orders are only refused briefly.
             (Subject::Unkeyed(unkeyed), None) => unkeyed.size == *size && now.since(self.since) < DIVERSION,
         };
-        is_meant && self.is_of(Some(customer), Some(buyer))
+        is_meant && self.is_of(Some(borrower), Some(buyer))
     }
 
     /// Returns the fingerprints of the workloads that must not start on an allocation.
     pub(crate) fn barred_on(&self, sale: &Allocation) -> &[Key] {
         match &self.subject {
-            Subject::Unkeyed(unkeyed) if self.is_of(sale.custody.customer.as_ref(), sale.role.buyer()) => {
+            Subject::Unkeyed(unkeyed) if self.is_of(sale.custody.borrower.as_ref(), sale.role.buyer()) => {
                 &unkeyed.fingerprints
             }
             Subject::Unkeyed(_) | Subject::Keyed(_) => &[],
@@ -137,8 +131,8 @@ impl Eviction {
     }
 
     /// Returns whether an order or a sale belongs to the same party as the evicted workload.
-    fn is_of(&self, customer: Option<&Customer>, buyer: Option<NodeId>) -> bool {
-        if self.partner != partner_of(customer) {
+    fn is_of(&self, borrower: Option<&Borrower>, buyer: Option<NodeId>) -> bool {
+        if self.partner != partner_of(borrower) {
             return false;
         }
         match &self.subject {
@@ -149,9 +143,9 @@ impl Eviction {
     }
 }
 
-fn partner_of(customer: Option<&Customer>) -> Option<DomainKey> {
-    match customer? {
-        Customer::Partner(share) => Some(share.partner),
-        Customer::Domain | Customer::Foreign => None,
+fn partner_of(borrower: Option<&Borrower>) -> Option<DomainKey> {
+    match borrower? {
+        Borrower::Partner(share) => Some(share.partner),
+        Borrower::Domain | Borrower::Foreign => None,
     }
 }

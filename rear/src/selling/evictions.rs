@@ -12,7 +12,7 @@ use rear_proto::{Code, Refusal, Row, Table};
 use super::eviction::Eviction;
 use crate::{
     allocation::{Allocation, Status},
-    capacity::{Capacity, Consumer},
+    capacity::{Capacity, Taker},
     messages::{CommandResponse, Context, Effect, EvictionOrder},
 };
 
@@ -76,7 +76,7 @@ impl Evictions {
         Ok(())
     }
 
-    /// Returns what the customer of a sale is told, if an eviction ends it.
+    /// Returns what the borrower of a sale is told, if an eviction ends it.
     pub(super) fn covering(&self, capacity: &Capacity, sale: &Allocation) -> Option<Refusal> {
         let eviction = self.iter().find(|eviction| eviction.covers(sale))?;
         Some(explain(capacity, eviction))
@@ -89,10 +89,10 @@ impl Evictions {
         now: Time,
         id: AllocationId,
         size: &Resources,
-        consumer: Consumer<'_>,
+        taker: Taker<'_>,
     ) -> Result<(), Refusal> {
         let kept = capacity.allocation(&id).map(|allocation| allocation.id);
-        match self.iter().find(|eviction| eviction.refuses(now, consumer, size, kept)) {
+        match self.iter().find(|eviction| eviction.refuses(now, taker, size, kept)) {
             Some(eviction) => Err(explain(capacity, eviction)),
             None => Ok(()),
         }

@@ -1,4 +1,4 @@
-//! Tests of the consumer's side: from a request to a virtual node, and back.
+//! Tests of the borrower's side: from a request to a virtual node, and back.
 
 use super::*;
 use manager_messages::{ToContract, ToDiscovery, ToOrchestrator, ToRear};

@@ -33,7 +33,7 @@ pub(super) fn part(storage: &str) -> Resources {
     Resources { storage: storage.parse().unwrap(), ..resources("500m", "512Mi") }
 }
 
-pub(super) fn order(n: &mut Node, id: AllocationId, customer: &Customer, partition: Resources) -> Vec<Effect> {
+pub(super) fn order(n: &mut Node, id: AllocationId, borrower: &Borrower, partition: Resources) -> Vec<Effect> {
     n.handle(Input::Manager(ToRear::Reserve {
         holder: None,
         excess: None,
@@ -48,14 +48,14 @@ pub(super) fn order(n: &mut Node, id: AllocationId, customer: &Customer, partiti
         ceiling: rate("1EUR/h"),
         trace: Trace::None,
         name: id,
-        customer: Box::new(customer.clone()),
+        borrower: Box::new(borrower.clone()),
     }))
 }
 
-/// Sells storage, and returns the terms that the customer is told.
+/// Sells storage, and returns the terms that the borrower is told.
 #[track_caller]
-pub(super) fn sell(n: &mut Node, id: AllocationId, customer: &Customer, storage: &str) -> (Span, bool) {
-    let out = order(n, id, customer, part(storage));
+pub(super) fn sell(n: &mut Node, id: AllocationId, borrower: &Borrower, storage: &str) -> (Span, bool) {
+    let out = order(n, id, borrower, part(storage));
     assert!(describe(&out).contains("Granted"), "{out:?}");
     n.handle(Input::Manager(ToRear::Bind { allocation: id, contract: ContractId(id.0) }));
     match n.handle(Input::Manager(ToRear::Peered { allocation: id, data: None, trace: Trace::None })).pop() {
@@ -73,8 +73,8 @@ fn cleared(n: &mut Node, allocation: AllocationId, bytes: u64, is_wanted: bool) 
 }
 
 /// Sells storage, and ends the contract with wanted data left.
-pub(super) fn leave_data(n: &mut Node, id: AllocationId, customer: &Customer, storage: &str, bytes: u64) {
-    sell(n, id, customer, storage);
+pub(super) fn leave_data(n: &mut Node, id: AllocationId, borrower: &Borrower, storage: &str, bytes: u64) {
+    sell(n, id, borrower, storage);
     close(n, id, EndReason::Lost);
     assert_eq!(clears(&cleared(n, id, bytes, true)), []);
 }
@@ -108,7 +108,7 @@ fn expiry(n: &mut Node, within: Span) -> Option<Span> {
 fn no_end_of_a_contract_removes_data() {
     for reason in [EndReason::Released, EndReason::Expired, EndReason::Lost, EndReason::Forgotten, EndReason::Removed] {
         let mut n = provider();
-        sell(&mut n, allocation(1), &Customer::Foreign, "1Gi");
+        sell(&mut n, allocation(1), &Borrower::Foreign, "1Gi");
         assert_eq!(clears(&close(&mut n, allocation(1), reason)), [(1, Keep::All)], "{reason:?}");
     }
 }
@@ -116,7 +116,7 @@ fn no_end_of_a_contract_removes_data() {
 #[test]
 fn data_goes_after_the_period_that_its_provider_has_set() {
     let mut n = provider_with_period();
-    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", GIB);
+    leave_data(&mut n, allocation(1), &Borrower::Foreign, "1Gi", GIB);
     assert_eq!(clears(&n.handle(Input::Storage { ok: false })), []);
     assert_eq!(clears(&n.handle(Input::EngineDisk { has_room: false })), []);
     assert_eq!(expiry(&mut n, WEEK), Some(WEEK));
@@ -125,7 +125,7 @@ fn data_goes_after_the_period_that_its_provider_has_set() {
 #[test]
 fn without_a_time_data_expires_with_its_contract() {
     let mut n = Node::new(Config { keep_data: Span::ZERO, ..provider().config });
-    assert_eq!(sell(&mut n, allocation(1), &Customer::Domain, "1Gi"), (Span::ZERO, false));
+    assert_eq!(sell(&mut n, allocation(1), &Borrower::Domain, "1Gi"), (Span::ZERO, false));
     assert!(!n.manager.keeps_data(&allocation(1)));
     assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Lost)), [(1, EXPIRED)]);
     check(&cleared(&mut n, allocation(1), 1, true), "");
@@ -134,16 +134,16 @@ fn without_a_time_data_expires_with_its_contract() {
 
 #[test]
 fn wanted_data_becomes_overdue_unless_the_provider_sets_a_period() {
-    let borrower = Customer::Partner(loan(8, GIB));
-    let partner = Customer::Partner(Share { is_loan: false, ..loan(8, GIB) });
-    for (customer, price, overdue, is_told) in [
-        (&Customer::Domain, 1000, None, true),
-        (&Customer::Domain, 0, Some(false), false),
-        (&borrower, 0, None, true),
-        (&borrower, 1000, None, true),
-        (&borrower, 1000, Some(false), false),
+    let on_loan = Borrower::Partner(loan(8, GIB));
+    let partner = Borrower::Partner(Share { is_loan: false, ..loan(8, GIB) });
+    for (borrower, price, overdue, is_told) in [
+        (&Borrower::Domain, 1000, None, true),
+        (&Borrower::Domain, 0, Some(false), false),
+        (&on_loan, 0, None, true),
+        (&on_loan, 1000, None, true),
+        (&on_loan, 1000, Some(false), false),
         (&partner, 1000, None, true),
-        (&Customer::Foreign, 1000, None, true),
+        (&Borrower::Foreign, 1000, None, true),
     ] {
         for is_wanted in [false, true] {
             let mut config = Config { overdue, ..provider().config };
@@ -152,7 +152,7 @@ fn wanted_data_becomes_overdue_unless_the_provider_sets_a_period() {
             let announced =
                 n.manager.flavours().next().unwrap().properties.additional.get(crate::KEEP_DATA_PROPERTY).cloned();
             assert_eq!(announced, (!is_told).then(|| WEEK.to_string()));
-            assert_eq!(sell(&mut n, allocation(1), customer, "1Gi"), (WEEK, is_told), "{customer:?}");
+            assert_eq!(sell(&mut n, allocation(1), borrower, "1Gi"), (WEEK, is_told), "{borrower:?}");
             // Neither the end of the loan nor a new setting changes what the owner was told.
             n.config.keep_data = Span::ZERO;
             n.restart();
@@ -160,7 +160,7 @@ fn wanted_data_becomes_overdue_unless_the_provider_sets_a_period() {
             close(&mut n, allocation(1), EndReason::Released);
             cleared(&mut n, allocation(1), 1, is_wanted);
             let stays = is_told && is_wanted;
-            assert_eq!(expiry(&mut n, WEEK.times(9)), (!stays).then_some(WEEK), "{customer:?}");
+            assert_eq!(expiry(&mut n, WEEK.times(9)), (!stays).then_some(WEEK), "{borrower:?}");
             assert_eq!(n.manager.kept().any(|allocation| allocation.kept.unwrap().is_overdue()), stays);
         }
     }
@@ -169,9 +169,9 @@ fn wanted_data_becomes_overdue_unless_the_provider_sets_a_period() {
 #[test]
 fn a_restart_continues_a_removal_and_does_not_take_a_lapsed_hold_for_one() {
     let mut n = provider();
-    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
-    leave_data(&mut n, allocation(2), &Customer::Foreign, "1Gi", 1);
-    order(&mut n, allocation(1), &Customer::Foreign, part("1Gi"));
+    leave_data(&mut n, allocation(1), &Borrower::Foreign, "1Gi", 1);
+    leave_data(&mut n, allocation(2), &Borrower::Foreign, "1Gi", 1);
+    order(&mut n, allocation(1), &Borrower::Foreign, part("1Gi"));
     close(&mut n, allocation(1), EndReason::Expired);
     delete(&mut n, 2);
     assert_eq!(clears(&n.restart()), [(1, Keep::All), (2, Keep::Nothing(Deletion::Administrator))]);
@@ -180,8 +180,8 @@ fn a_restart_continues_a_removal_and_does_not_take_a_lapsed_hold_for_one() {
 #[test]
 fn a_restore_repeats_no_deletion_and_restarts_all_times_once() {
     let mut n = provider_with_period();
-    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
-    leave_data(&mut n, allocation(2), &Customer::Foreign, "1Gi", 1);
+    leave_data(&mut n, allocation(1), &Borrower::Foreign, "1Gi", 1);
+    leave_data(&mut n, allocation(2), &Borrower::Foreign, "1Gi", 1);
     assert_eq!(expiry(&mut n, DAY.times(6)), None);
     delete(&mut n, 2);
     n.config.restore = Some(Key([1; 16]));
@@ -204,7 +204,7 @@ fn unknown_data_stays_until_its_owner_returns_or_the_administrator_deletes_it() 
     assert_eq!(expiry(&mut n, WEEK.times(9)), None);
     assert_eq!(n.statuses(), ["Found Kept"; 3]);
 
-    sell(&mut n, allocation(1), &Customer::Foreign, "8Gi");
+    sell(&mut n, allocation(1), &Borrower::Foreign, "8Gi");
     let selector = "cpu>=1, storage>=8Gi".parse().unwrap();
     let data = Some(allocation(2));
     let own = ToRear::LookUp {
@@ -227,7 +227,7 @@ fn a_sale_stored_without_custody_gets_a_name_and_the_same_terms() {
     let sale = crate::Allocation::new(allocation(1), role, part("1Gi"));
     let old = crate::Allocation { contract: Some(contract(1)), awaits_upgrade: true, ..sale };
     n.manager.capacity_mut().restore_allocation(old);
-    n.manager.complete_sales(|_, _| (Customer::Domain, Some(allocation(9))));
+    n.manager.complete_sales(|_, _| (Borrower::Domain, Some(allocation(9))));
     let mut out = Vec::new();
     n.manager.start(NOW, 2, &mut out);
     n.store(&out);
@@ -258,7 +258,7 @@ fn upgrade(n: &mut Node) {
 fn data_from_before_an_upgrade_outlasts_its_terms_until_its_owner_is_back() {
     for keep_data in [WEEK, Span::ZERO] {
         let mut n = Node::new(Config { keep_data, overdue: Some(false), ..provider().config });
-        sell(&mut n, allocation(1), &Customer::Foreign, "1Gi");
+        sell(&mut n, allocation(1), &Borrower::Foreign, "1Gi");
         upgrade(&mut n);
         assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Expired)), [(1, Keep::All)]);
         // Earlier versions didn't count the results of a job as wanted.
@@ -268,13 +268,13 @@ fn data_from_before_an_upgrade_outlasts_its_terms_until_its_owner_is_back() {
         assert!(n.manager.kept().any(|allocation| allocation.kept.unwrap().is_overdue()));
 
         // A contract that is never used doesn't show that the owner is back.
-        order(&mut n, allocation(1), &Customer::Foreign, Resources::default());
+        order(&mut n, allocation(1), &Borrower::Foreign, Resources::default());
         n.handle(Input::Manager(ToRear::Bind { allocation: allocation(1), contract: contract(2) }));
         close(&mut n, allocation(1), EndReason::Expired);
         cleared(&mut n, allocation(1), 1, false);
         assert_eq!(expiry(&mut n, WEEK.times(9)), None);
 
-        assert_eq!(sell(&mut n, allocation(1), &Customer::Foreign, "1Gi"), (keep_data, false));
+        assert_eq!(sell(&mut n, allocation(1), &Borrower::Foreign, "1Gi"), (keep_data, false));
         n.restart();
         let closed = clears(&close(&mut n, allocation(1), EndReason::Released));
         if keep_data == Span::ZERO {
@@ -289,17 +289,17 @@ fn data_from_before_an_upgrade_outlasts_its_terms_until_its_owner_is_back() {
 #[test]
 fn data_that_was_kept_before_an_upgrade_becomes_overdue() {
     let mut n = provider_with_period();
-    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
+    leave_data(&mut n, allocation(1), &Borrower::Foreign, "1Gi", 1);
     assert_eq!(expiry(&mut n, DAY.times(6)), None);
     upgrade(&mut n);
     assert_eq!(expiry(&mut n, WEEK.times(9)), None);
     assert!(n.manager.kept().any(|allocation| allocation.kept.unwrap().is_overdue()));
 }
 
-/// Sells an empty partition for the data of allocation 1, and returns the time that the customer is told.
+/// Sells an empty partition for the data of allocation 1, and returns the time that the borrower is told.
 fn visit(n: &mut Node) -> Span {
     let allocation = allocation(1);
-    order(n, allocation, &Customer::Foreign, Resources::default());
+    order(n, allocation, &Borrower::Foreign, Resources::default());
     n.handle(Input::Manager(ToRear::Bind { allocation, contract: contract(1) }));
     match n.handle(Input::Manager(ToRear::Peered { allocation, data: None, trace: Trace::None })).pop() {
         Some(Effect::Vfabric(ToVfabric::Activated { kept_for, .. })) => kept_for,
@@ -312,7 +312,7 @@ fn without_an_offer_only_the_owner_of_data_gets_a_contract_and_no_storage() {
     let withdraw = Input::Withdraw { ticket: Ticket(1), flavour: provider().edge() };
     for input in [Some(Input::Drain { ticket: Ticket(1), on: true }), Some(withdraw), None] {
         let mut n = provider();
-        leave_data(&mut n, allocation(1), &Customer::Partner(loan(8, GIB)), "1Gi", 1);
+        leave_data(&mut n, allocation(1), &Borrower::Partner(loan(8, GIB)), "1Gi", 1);
         n.config.offers.clear();
         let out = match input {
             Some(input) => n.handle(input),
@@ -321,8 +321,8 @@ fn without_an_offer_only_the_owner_of_data_gets_a_contract_and_no_storage() {
         assert!(out.iter().any(
             |effect| matches!(effect, Effect::Discovery(ToDiscovery::OwnChanged(effect)) if effect.stub.is_some())
         ));
-        check(&order(&mut n, allocation(1), &Customer::Foreign, part("1Gi")), "Denied(NotFound)");
-        check(&order(&mut n, allocation(2), &Customer::Foreign, Resources::default()), "Denied(NotFound)");
+        check(&order(&mut n, allocation(1), &Borrower::Foreign, part("1Gi")), "Denied(NotFound)");
+        check(&order(&mut n, allocation(2), &Borrower::Foreign, Resources::default()), "Denied(NotFound)");
         visit(&mut n);
         assert_eq!(n.manager.storage_limit(&allocation(1)), 0);
         assert!(n.manager.living().all(|allocation| allocation.share().is_some()));
@@ -335,7 +335,7 @@ fn without_an_offer_only_the_owner_of_data_gets_a_contract_and_no_storage() {
 fn an_empty_contract_does_not_prolong_the_time_of_data() {
     let mut n = provider_with_period();
     let half = WEEK.divided(2);
-    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
+    leave_data(&mut n, allocation(1), &Borrower::Foreign, "1Gi", 1);
     expiry(&mut n, half);
     visit(&mut n);
     close(&mut n, allocation(1), EndReason::Released);
@@ -350,7 +350,7 @@ fn an_empty_contract_does_not_prolong_the_time_of_data() {
 #[test]
 fn overdue_data_stays_so_until_its_owner_gives_it_up() {
     let mut n = provider();
-    leave_data(&mut n, allocation(1), &Customer::Domain, "1Gi", 1);
+    leave_data(&mut n, allocation(1), &Borrower::Domain, "1Gi", 1);
     expiry(&mut n, WEEK);
     for is_wanted in [true, false] {
         assert_eq!(visit(&mut n), WEEK);
@@ -364,7 +364,7 @@ fn overdue_data_stays_so_until_its_owner_gives_it_up() {
 #[test]
 fn copies_and_larger_volumes_count_against_the_loan() {
     let mut n = provider();
-    let borrower = Customer::Partner(loan(8, 3 * GIB));
+    let borrower = Borrower::Partner(loan(8, 3 * GIB));
     leave_data(&mut n, allocation(1), &borrower, "1Gi", GIB);
     sell(&mut n, allocation(2), &borrower, "1Gi");
     assert_eq!(n.manager.storage_limit(&allocation(2)), 2 * GIB);

@@ -60,7 +60,7 @@ impl Node {
             is_probe: false,
             workload,
             name: allocation(number),
-            customer: Box::new(if domain == OWNER { Customer::Domain } else { Customer::Foreign }),
+            borrower: Box::new(if domain == OWNER { Borrower::Domain } else { Borrower::Foreign }),
             domain: DomainKey([domain; 32]),
             standby: Some(Key([number; 16])),
             trace: Trace::None,

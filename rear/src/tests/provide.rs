@@ -76,7 +76,7 @@ fn invalid_partitions_and_prices_are_refused() {
         ceiling: rate("1EUR/h"),
         trace: Trace::None,
         name: allocation(2),
-        customer: Box::new(Customer::Domain),
+        borrower: Box::new(Borrower::Domain),
     });
     check(&n.handle(elsewhere), "Denied(NotFound)");
 }

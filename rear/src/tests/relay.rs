@@ -59,7 +59,7 @@ fn repeats_change_nothing() {
         assert!(n.handle(input).is_empty());
     }
     assert_eq!(shown(&n), before);
-    // Messages for a provider's or a consumer's allocation have no effect on a relay's.
+    // Messages for a provider's or a borrower's allocation have no effect on a relay's.
     for input in [
         Input::Manager(ToRear::Peered { allocation: allocation(1), trace: Trace::None, data: None }),
         Input::Manager(ToRear::Cleared { allocation: allocation(1), left: None }),

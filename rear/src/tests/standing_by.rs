@@ -92,7 +92,7 @@ fn an_owner_preempts_the_youngest_guests_instead_of_paying_and_stays_with_that_m
 }
 
 #[test]
-fn a_borrower_waits_at_four_lenders_and_withdraws_when_one_has_room() {
+fn a_borrower_waits_at_four_providers_and_withdraws_when_one_has_room() {
     let mut n = Node::new(Config::default());
     let (asked, out) = search(&mut n, standby(), &[5, 6, 7, 8, 9].map(lent), |_| true);
     assert_eq!(asked.len(), 4);
@@ -129,7 +129,7 @@ fn a_standby_order_survives_one_lost_repeat() {
 }
 
 #[test]
-fn a_declined_standby_order_is_no_fault_of_the_lender() {
+fn a_declined_standby_order_is_no_fault_of_the_provider() {
     let mut n = Node::new(Config::default());
     for _ in 0..10 {
         n.advance(Span::secs(10));
@@ -149,7 +149,7 @@ fn only_an_owner_stands_by_for_several_replicas_and_only_if_all_would_fit() {
 }
 
 #[test]
-fn a_closed_lender_gets_no_order_and_explains_the_wait() {
+fn a_closed_provider_gets_no_order_and_explains_the_wait() {
     let mut offer = lent(5);
     offer.flavour.lending.closed = Some(Closed::new(NoticeCause::Pause, Some(NOW + Span::secs(3600))));
     let (asked, out) = search(&mut Node::new(Config::default()), standby(), &[offer], |_| true);
@@ -159,7 +159,7 @@ fn a_closed_lender_gets_no_order_and_explains_the_wait() {
 }
 
 #[test]
-fn a_replica_with_data_stands_by_at_its_lender_and_learns_why_it_waits() {
+fn a_replica_with_data_stands_by_at_its_provider_and_learns_why_it_waits() {
     for (accepts, expected) in
         [((|_| true) as fn(u8) -> bool, "first in the queue at lab5"), (|_| false, "lab5 has no free capacity")]
     {

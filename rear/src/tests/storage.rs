@@ -8,8 +8,8 @@ use super::{
 };
 use crate::Excess;
 
-fn borrower(number: u8) -> Customer {
-    Customer::Partner(loan(number, u64::MAX))
+fn borrower(number: u8) -> Borrower {
+    Borrower::Partner(loan(number, u64::MAX))
 }
 
 /// Returns the rooms that are reported, in GiB.
@@ -28,7 +28,7 @@ fn write(n: &mut Node, number: u8, bytes: u64) -> Vec<(u8, u64)> {
 #[test]
 fn kept_data_counts_by_its_bytes_in_the_offer_and_in_the_quota() {
     let mut n = provider();
-    let mira = Customer::Partner(loan(8, 4 * GIB));
+    let mira = Borrower::Partner(loan(8, 4 * GIB));
     leave_data(&mut n, allocation(1), &mira, "4Gi", GIB);
     assert!(n.available().ends_with("storage 9Gi"), "{}", n.available());
     assert!(
@@ -69,7 +69,7 @@ fn the_number_of_kept_allocations_is_limited() {
 #[test]
 fn an_owner_gets_its_former_storage_whatever_is_sold_or_full() {
     let mut n = provider();
-    let mira = Customer::Partner(loan(8, 10 * GIB));
+    let mira = Borrower::Partner(loan(8, 10 * GIB));
     leave_data(&mut n, allocation(1), &mira, "4Gi", GIB);
     sell(&mut n, allocation(2), &mira, "9Gi");
     check(&n.handle(Input::EngineDisk { has_room: false }), "");
@@ -92,8 +92,8 @@ fn only_an_owner_may_order_an_empty_partition() {
 #[test]
 fn room_is_the_rest_of_offer_and_quota() {
     let mut n = provider();
-    sell(&mut n, allocation(1), &Customer::Partner(loan(8, 4 * GIB)), "1Gi");
-    sell(&mut n, allocation(2), &Customer::Domain, "0");
+    sell(&mut n, allocation(1), &Borrower::Partner(loan(8, 4 * GIB)), "1Gi");
+    sell(&mut n, allocation(2), &Borrower::Domain, "0");
     assert_eq!(write(&mut n, 1, 0), [(1, 3)]);
     assert_eq!(write(&mut n, 2, 1 << 20), [(2, 9)]);
     assert!(n.available().ends_with("storage 9Gi"), "small files take nothing from others");
@@ -107,7 +107,7 @@ fn room_is_the_rest_of_offer_and_quota() {
 #[test]
 fn an_offer_without_storage_does_not_limit_the_room() {
     let mut n = Node::offering();
-    sell(&mut n, allocation(1), &Customer::Domain, "0");
+    sell(&mut n, allocation(1), &Borrower::Domain, "0");
     assert_eq!(write(&mut n, 1, 0), [(1, u64::MAX / GIB)]);
 }
 
@@ -183,7 +183,7 @@ fn budget_follows_the_limit_and_the_data_of_stopped_workloads() {
 #[test]
 fn small_files_and_images_leave_less_to_reserve() {
     let mut n = provider();
-    let mira = Customer::Partner(loan(8, 2 * GIB));
+    let mira = Borrower::Partner(loan(8, 2 * GIB));
     for number in [1, 2] {
         sell(&mut n, allocation(number), &mira, "0");
         let used = DiskUse { running: 1 << 20, stopped: 0, shared: GIB };

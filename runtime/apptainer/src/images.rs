@@ -84,7 +84,7 @@ impl Images {
         let reference = &container.image;
         let mut scope = Vec::new();
         let source = if Reference::is_one(reference) {
-            // This also checks that the customer has the image.
+            // This also checks that the borrower has the image.
             let stored = machine.library.image(&spec.id, reference).await;
             Source::Library(stored.map_err(|refusal| not_copied(reference, &refusal))?)
         } else {
@@ -92,7 +92,7 @@ impl Images {
             // Such an image must be current, and may be private, so only the slots of one job share it.
             if spec.is_foreign || container.always_pull {
                 let job = access.submission.map_or_else(|| spec.id.clone(), |key| key.to_string());
-                scope = format!("{:?} {job}", access.customer).into_bytes();
+                scope = format!("{:?} {job}", access.borrower).into_bytes();
             }
             Source::Registry(access)
         };
@@ -199,7 +199,7 @@ async fn hide_own_logins(program: &Program, command: &mut Command, work: &Path) 
     Ok(())
 }
 
-/// Passes the customer's login for a registry.
+/// Passes the borrower's login for a registry.
 fn add_login(command: &mut Command, reference: &str, access: &RegistryAccess) {
     if let Some(login) = logins(reference, &access.logins).into_iter().next()
         && let (Some(name), Some(password)) = (login.username, login.password)

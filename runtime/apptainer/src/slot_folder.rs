@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! id       the id of the workload
-//! job/     the worker's volume, which stays until its customer has the results
+//! job/     the worker's volume, which stays until its borrower has the results
 //! run/     everything that only lasts for one run: the worker's socket, /tmp, the home folder, changes to the image
 //! ```
 

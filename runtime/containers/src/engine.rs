@@ -79,7 +79,7 @@ pub(super) struct Engine {
     pub(super) cdi_dirs: OnceLock<Vec<PathBuf>>,
     /// Whether set-user-ID programs work in the containers that want them.
     pub(super) allows_sudo: bool,
-    /// The latest reason why a part of a pod didn't start. It may describe this machine, so customers must not see it.
+    /// The latest reason why a part of a pod didn't start. It may describe this machine, so borrowers must not see it.
     last_failure: Mutex<Option<String>>,
 }
 

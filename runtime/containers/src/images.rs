@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `from_library.rs`, `copy_progress.rs` | loads images from the libraries of customers; the progress of copies from there |
+//! | `from_library.rs`, `copy_progress.rs` | loads images from the libraries of borrowers; the progress of copies from there |
 //! | `recent_pulls.rs` | lets replicas share one pull |
 //! | `platforms.rs` | whether this machine can run an image's architecture |
 //! | `reservations.rs`, `charges.rs` | disk space for images that are arriving; the storage budgets for which they count |
@@ -265,7 +265,7 @@ impl Images {
         }
     }
 
-    /// Records which image a pulled reference means now. `owner` is the customer whose login was used.
+    /// Records which image a pulled reference means now. `owner` is the borrower whose login was used.
     async fn note(&self, image: &str, id: &str, owner: Option<&str>) {
         let mut pulled = self.pulled.lock().await;
         let Some(known) = pulled.get_mut(&listed_name(image)) else { return };
@@ -361,21 +361,21 @@ impl Images {
         Ok(Image { library_bytes: bytes, ..image })
     }
 
-    /// Returns an image that a customer may use without asking its registry; `None` stands for every customer.
-    pub(super) async fn usable(&self, image: &str, pull: Pull, customer: Option<&str>) -> Result<Option<Image>, Error> {
+    /// Returns an image that a borrower may use without asking its registry; `None` stands for every borrower.
+    pub(super) async fn usable(&self, image: &str, pull: Pull, borrower: Option<&str>) -> Result<Option<Image>, Error> {
         if pull == Pull::Always {
             return Ok(None);
         }
         let Some(found) = self.find(image).await? else { return Ok(None) };
         // Until a pull has ended, the list doesn't know the owner of its image.
-        let is_arriving = customer.is_none() && self.turn_of(image).await.try_lock().is_err();
+        let is_arriving = borrower.is_none() && self.turn_of(image).await.try_lock().is_err();
         let pulled = self.pulled.lock().await;
         let is_stale =
             pulled.get(&listed_name(image)).is_some_and(|image| image.is_stale && image.ids.contains(&found.id));
-        Ok((!is_arriving && !is_stale && retention::permits(&pulled, &found.id, customer)).then_some(found))
+        Ok((!is_arriving && !is_stale && retention::permits(&pulled, &found.id, borrower)).then_some(found))
     }
 
-    /// Makes sure that an image is there, and that the customer may use it. It downloads no more than `budget` bytes.
+    /// Makes sure that an image is there, and that the borrower may use it. It downloads no more than `budget` bytes.
     pub(super) async fn prepare(
         &self,
         image: &str,
@@ -384,9 +384,9 @@ impl Images {
         budget: u64,
         logs: &Logs,
     ) -> Result<Image, PullFailure> {
-        let customer = access.customer.map_or_else(|| "self".to_owned(), |node| node.to_string());
+        let borrower = access.borrower.map_or_else(|| "self".to_owned(), |node| node.to_string());
         let _turn = self.turn(image).await;
-        if let Some(found) = self.usable(image, pull, Some(&customer)).await.map_err(|error| failure(image, &error))? {
+        if let Some(found) = self.usable(image, pull, Some(&borrower)).await.map_err(|error| failure(image, &error))? {
             return Ok(found);
         }
         if is_id(image) {
@@ -400,7 +400,7 @@ impl Images {
             return Ok(found);
         }
         let logins =
-            logins(image, &access.logins).into_iter().map(|login| (Some(credentials(login)), Some(&*customer)));
+            logins(image, &access.logins).into_iter().map(|login| (Some(credentials(login)), Some(&*borrower)));
         // The last attempt has no login, so that an expired one doesn't block a public image. Without empty credentials, Podman
         // would use the provider's for images of other domains.
         let anonymous = ((pull == Pull::Always).then(DockerCredentials::default), None);

@@ -96,7 +96,7 @@ pub struct ContainersConfig {
     pub clock: Option<Clock>,
     /// Connects pods to other workloads.
     pub network: Arc<dyn Network>,
-    /// Provides images and files from the libraries of customers.
+    /// Provides images and files from the libraries of borrowers.
     pub library: Arc<dyn Library>,
     /// The most bytes of an image to pull, compressed.
     pub image_bytes: u64,

@@ -104,7 +104,7 @@ impl Workload {
         self.data.labels(labels::PREFIX, &self.spec.name)
     }
 
-    /// Returns whether it accepts connections now. The consumer decides whether they may arrive before it is ready.
+    /// Returns whether it accepts connections now. The borrower decides whether they may arrive before it is ready.
     pub(super) fn is_serving(&self) -> bool {
         let status = self.lifecycle.status();
         let has_others = self.spec.pod.open_unready && matches!(status, Status::BackingOff { .. });

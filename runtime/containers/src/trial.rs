@@ -1,7 +1,7 @@
 //! Tests an engine with one small pod, which consists of this program and needs no registry.
 //!
 //! A second driver starts the pod in the same way as the worker of a job. That driver has its own owner and folder, so no node
-//! mistakes the pod for a customer's.
+//! mistakes the pod for a borrower's.
 //!
 //! | file | contents |
 //! |---|---|

@@ -148,7 +148,7 @@ impl Volumes {
     /// Plans the mounts of one container, and the volumes that they need. `written_files` names the volumes of writable files.
     ///
     /// # Errors
-    /// A sentence for the customer, if the pod's values can't be read.
+    /// A sentence for the borrower, if the pod's values can't be read.
     pub(super) fn mounts(
         &mut self,
         spec: &PodSpec,
@@ -217,7 +217,7 @@ impl Volumes {
     /// Gives another key to each volume in memory that would have the name of a persistent one, which is then left unmounted.
     ///
     /// # Errors
-    /// A sentence for the customer, if two volumes have the same name in the engine.
+    /// A sentence for the borrower, if two volumes have the same name in the engine.
     pub(super) fn separate(&mut self, engine: &Engine, id: &str, parts: &Parts) -> Result<(), String> {
         let mut names = BTreeSet::new();
         for volume in &mut self.0 {
@@ -397,8 +397,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         std::fs::create_dir(folder.join("train")).unwrap();
-        for (link, target) in [("latest", "train"), ("up", ".."), ("root", "/")] {
-            std::os::unix::fs::symlink(target, folder.join(link)).unwrap();
+        for (symlink, target) in [("latest", "train"), ("up", ".."), ("root", "/")] {
+            std::os::unix::fs::symlink(target, folder.join(symlink)).unwrap();
         }
         assert_eq!(resolve_inside(folder, "latest"), Some(folder.join("train")));
         for outside in ["up", "root", "root/etc", "missing"] {

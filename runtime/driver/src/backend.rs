@@ -121,7 +121,7 @@ pub enum Start {
     Component {
         /// The component.
         spec: Spec,
-        /// The files that it reads from its customer's library: references, by the folders at which it finds them.
+        /// The files that it reads from its borrower's library: references, by the folders at which it finds them.
         mounts: BTreeMap<String, String>,
     },
     /// A pod.

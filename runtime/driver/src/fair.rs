@@ -1,4 +1,4 @@
-//! Shares a few slots for costly work among its owners, such as customers or workloads.
+//! Shares a few slots for costly work among its owners, such as borrowers or workloads.
 //!
 //! Only the first requests of each owner wait for a slot, so owners alternate, however many requests each has. Callers limit the
 //! number of requests.
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_customer_has_one_slot_at_a_time() {
+    async fn a_borrower_has_one_slot_at_a_time() {
         let turns = FairSemaphore::new(2, 1);
         let first = turns.take("ada").await;
         let mut second = pin!(turns.take("ada"));
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_customer_overtakes_a_long_queue() {
+    async fn another_borrower_overtakes_a_long_queue() {
         let turns = FairSemaphore::new(1, 1);
         let first = turns.take("ada").await;
         let mut second = pin!(turns.take("ada"));
@@ -77,10 +77,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn idle_customers_are_forgotten() {
+    async fn idle_borrowers_are_forgotten() {
         let turns = FairSemaphore::new(1, 1);
-        for customer in ["ada", "ben", "cy"] {
-            drop(turns.take(customer).await);
+        for borrower in ["ada", "ben", "cy"] {
+            drop(turns.take(borrower).await);
         }
         assert_eq!(turns.owners.lock().len(), 1);
     }

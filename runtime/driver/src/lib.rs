@@ -10,8 +10,8 @@
 //! | `pod_data.rs`, `data.rs` | the data of a running pod; what stopped workloads leave behind |
 //! | `image.rs`, `image/` | the configuration of an image, its registry, and logins for that |
 //! | `program.rs` | this program in a container of any image |
-//! | `library.rs` | images and files from the libraries of customers |
-//! | `network.rs`, `links.rs`, `outgoing.rs`, `dns.rs` | the names that workloads can open, and connections to them |
+//! | `library.rs` | images and files from the libraries of borrowers |
+//! | `network.rs`, `connections.rs`, `outgoing.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `variables.rs` | the environment variables of a container |
 //! | `fair.rs` | fair shares of costly work |
 //! | `tasks.rs` | tasks that compile quickly |
@@ -21,6 +21,7 @@
 
 pub mod backend;
 pub mod clock;
+pub mod connections;
 pub mod data;
 pub mod datagrams;
 pub mod dns;
@@ -28,7 +29,6 @@ pub mod fair;
 pub mod image;
 pub mod library;
 pub mod lifecycle;
-pub mod links;
 pub mod logs;
 pub mod network;
 pub mod outgoing;

@@ -1,4 +1,4 @@
-//! The libraries of customers, from which pods get images and files.
+//! The libraries of borrowers, from which pods get images and files.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -69,29 +69,29 @@ impl ArrivingImage {
 /// How a workload pulls its images from registries.
 #[derive(Clone, Default)]
 pub struct RegistryAccess {
-    /// The customer's node; `None` for this node's own workloads.
-    pub customer: Option<kernel::NodeId>,
-    /// Workloads of a customer with the same key may share one check of an image.
+    /// The borrower's node; `None` for this node's own workloads.
+    pub borrower: Option<kernel::NodeId>,
+    /// Workloads of a borrower with the same key may share one check of an image.
     pub submission: Option<kernel::Key>,
-    /// The customer's logins, each in the format of Docker's `config.json`.
+    /// The borrower's logins, each in the format of Docker's `config.json`.
     pub logins: Vec<Vec<u8>>,
-    /// Whether the customer didn't respond, so that logins may be missing.
+    /// Whether the borrower didn't respond, so that logins may be missing.
     pub is_incomplete: bool,
 }
 
-/// Gets images and files for workloads from the libraries of their customers.
+/// Gets images and files for workloads from the libraries of their borrowers.
 #[async_trait]
 pub trait Library: Send + Sync {
-    /// Returns an image, and copies it to this machine before if necessary. A customer gets only images that it has.
+    /// Returns an image, and copies it to this machine before if necessary. A borrower gets only images that it has.
     ///
     /// # Errors
-    /// If the customer doesn't have it, or the copy fails.
+    /// If the borrower doesn't have it, or the copy fails.
     async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal>;
 
     /// Like [`Self::image`], but may return as soon as it knows which files the image has.
     ///
     /// # Errors
-    /// If the customer doesn't have the image.
+    /// If the borrower doesn't have the image.
     async fn arriving_image<'a>(
         &'a self,
         id: &'a str,
@@ -104,10 +104,10 @@ pub trait Library: Send + Sync {
     /// Returns the folder with the files of a revision, in the same way. It stays as long as the workload may run.
     ///
     /// # Errors
-    /// If the customer doesn't have them, or the copy fails.
+    /// If the borrower doesn't have them, or the copy fails.
     async fn folder(&self, id: &str, reference: &str) -> Result<PathBuf, Refusal>;
 
-    /// Returns the disk space that a folder from [`Self::folder`] takes for its customer; `None` if the caller has to measure it.
+    /// Returns the disk space that a folder from [`Self::folder`] takes for its borrower; `None` if the caller has to measure it.
     async fn folder_size(&self, _reference: &str) -> Option<u64> {
         None
     }
@@ -117,7 +117,7 @@ pub trait Library: Send + Sync {
         None
     }
 
-    /// Asks the customer of a workload for its current registry logins.
+    /// Asks the borrower of a workload for its current registry logins.
     async fn registry_access(&self, _id: &str) -> RegistryAccess {
         RegistryAccess::default()
     }
@@ -126,7 +126,7 @@ pub trait Library: Send + Sync {
 /// The folders with the files of volumes, by the names of the volumes.
 pub type Folders = BTreeMap<String, PathBuf>;
 
-/// Returns the references of a pod's volumes to the customer's library, by the names of the volumes.
+/// Returns the references of a pod's volumes to the borrower's library, by the names of the volumes.
 pub fn references(pod: &Pod) -> impl Iterator<Item = (&String, &String)> {
     pod.volumes.iter().filter_map(|volume| match &volume.source {
         VolumeSource::Library { reference } => Some((&volume.name, reference)),
@@ -134,7 +134,7 @@ pub fn references(pod: &Pod) -> impl Iterator<Item = (&String, &String)> {
     })
 }
 
-/// Gets files for a workload from the customer's library. Each reference has a name, under which it returns the folder.
+/// Gets files for a workload from the borrower's library. Each reference has a name, under which it returns the folder.
 ///
 /// # Errors
 /// The reason, with the reference.

@@ -40,7 +40,7 @@ pub struct PodSpec {
     pub pod: Pod,
     /// The values that the pod refers to by number.
     pub bundle: Option<Arc<Bundle>>,
-    /// Whether its customer belongs to another domain.
+    /// Whether its borrower belongs to another domain.
     pub is_foreign: bool,
     /// When to get images from their registries.
     pub pull: Pull,
@@ -93,7 +93,7 @@ impl PodSpec {
         self.pod.hostname.clone().unwrap_or_else(|| format!("{}-{}", self.name, &digest[..5]))
     }
 
-    /// Returns whether the customer may connect to a port.
+    /// Returns whether the borrower may connect to a port.
     pub fn accepts(&self, port: u16) -> bool {
         self.pod.all_ports || self.ports.contains(&port) || port == WORKER_PORT && self.pod.has_worker()
     }
@@ -116,7 +116,7 @@ pub enum Pull {
 /// Returns the bytes of a value.
 ///
 /// # Errors
-/// A sentence for the customer, if the bundle lacks the value.
+/// A sentence for the borrower, if the bundle lacks the value.
 pub fn content(spec: &PodSpec, value: &Value) -> Result<Vec<u8>, String> {
     Ok(match value {
         Value::Text(text) => text.clone().into_bytes(),

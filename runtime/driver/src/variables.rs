@@ -16,7 +16,7 @@ impl Variables {
     /// Computes the values.
     ///
     /// # Errors
-    /// A sentence for the customer, if a value is missing, too long or no text.
+    /// A sentence for the borrower, if a value is missing, too long or no text.
     pub fn of(spec: &PodSpec, container: &Container) -> Result<Self, String> {
         let mut variables = Self(Vec::new());
         for variable in &container.env {
@@ -40,7 +40,7 @@ impl Variables {
     /// Replaces each `$(NAME)` of a known variable; `$$` stands for `$`.
     ///
     /// # Errors
-    /// A sentence for the customer, if the result is too long.
+    /// A sentence for the borrower, if the result is too long.
     pub fn expand(&self, text: &str) -> Result<String, String> {
         let mut expanded = String::new();
         let mut rest = text;
@@ -70,7 +70,7 @@ impl Variables {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// Returns them as the engine takes them. Where NVIDIA's runtime is the default, a variable of the customer or of the image
+    /// Returns them as the engine takes them. Where NVIDIA's runtime is the default, a variable of the borrower or of the image
     /// would open GPUs that no contract has.
     pub fn to_engine(&self) -> Vec<String> {
         let own = self

@@ -1,5 +1,5 @@
-//! Calls of customers to the containers of their pods. This node builds each request to the API server itself, so that a
-//! customer reaches its own pod and nothing else. It joins the raw bytes only after the API server has agreed to the upgrade.
+//! Calls of borrowers to the containers of their pods. This node builds each request to the API server itself, so that a
+//! borrower reaches its own pod and nothing else. It joins the raw bytes only after the API server has agreed to the upgrade.
 //!
 //! | file | contents |
 //! |---|---|

@@ -7,7 +7,7 @@
 //! | `errors.rs`, `amount.rs` | the errors of calls; amounts in objects |
 //! | `watched.rs`, `own_pods.rs` | follows the objects of one kind; the states of this node's pods |
 //! | `namespaces.rs` | the namespaces of contracts and of this node |
-//! | `exec.rs` | this node's own commands in a customer's container |
+//! | `exec.rs` | this node's own commands in a borrower's container |
 //! | `table_copies.rs` | copies of this node's tables, for `kubectl get` |
 
 pub(crate) mod access;
@@ -69,7 +69,7 @@ const SHARES_SERVICES: &str = "tombolo.io/shares-services";
 const SPEC: &str = "tombolo.io/spec";
 /// Name under which the API server records this program's changes.
 pub(super) const MANAGER: &str = "tombolo";
-/// Longest part of a pod's name that comes from the customer: names of other objects append to it.
+/// Longest part of a pod's name that comes from the borrower: names of other objects append to it.
 const MAX_NAME: usize = 40;
 
 /// A cluster, as one node uses it.
@@ -84,11 +84,11 @@ pub(super) struct Cluster {
     pub(super) version: ClusterVersion,
     /// The namespaces from which the Endpoints that earlier versions created are gone.
     pub(super) without_endpoints: Mutex<BTreeSet<String>>,
-    /// The Services behind the names that customers' pods can open.
+    /// The Services behind the names that borrowers' pods can open.
     pub(super) name_services: NameServices,
     /// The pods that each pod opens directly.
-    pub(super) links: watch::Sender<BTreeMap<Key, BTreeSet<Key>>>,
-    /// The number of Services of customers' pods.
+    pub(super) neighbours: watch::Sender<BTreeMap<Key, BTreeSet<Key>>>,
+    /// The number of Services of borrowers' pods.
     pub(super) services: Arc<ServiceSlots>,
     /// The endpoint at which pods reach this node; `None` until there is one.
     pub(super) endpoint: watch::Sender<Option<Endpoint>>,
@@ -98,7 +98,7 @@ pub(super) struct Cluster {
     pub(super) reaches_pods: bool,
     /// The ClusterRole that this node takes in its own namespaces, and its pod; `None` if its account has all rights anyway.
     pub(super) role: Option<(String, OwnPod)>,
-    /// The resources that the RuntimeClass for customers adds to each pod.
+    /// The resources that the RuntimeClass for borrowers adds to each pod.
     pub(super) overhead: Resources,
     /// The capacity of contracts that Liqo's pods use.
     pub(super) liqo: watch::Sender<super::liqo::Usage>,
@@ -111,7 +111,7 @@ pub(super) struct Cluster {
     pub(super) refuses_root: AtomicBool,
     pub(super) allows_sudo: bool,
     pub(super) priority_classes: PriorityClasses,
-    /// The class of customers' claims, instead of the default one.
+    /// The class of borrowers' claims, instead of the default one.
     pub(super) storage_class: Option<String>,
     /// The RuntimeClass of pods with NVIDIA's GPUs.
     pub(super) gpu_class: Option<String>,
@@ -166,7 +166,7 @@ impl Cluster {
             version: access.version,
             without_endpoints: Mutex::default(),
             name_services: NameServices::default(),
-            links: watch::Sender::default(),
+            neighbours: watch::Sender::default(),
             services: Arc::new(ServiceSlots::new(settings.max_services)),
             endpoint: watch::Sender::new(endpoint),
             reaches_pods: settings.reaches_pods || is_inside || relay.is_some(),

@@ -22,7 +22,7 @@ pub struct KubernetesConfig {
     /// The ClusterRole that the driver takes in the namespaces that it creates; `None` if its account has the rights of this
     /// role everywhere.
     pub role: Option<String>,
-    /// The RuntimeClass of customers' pods, whose overhead comes on top of their contracts.
+    /// The RuntimeClass of borrowers' pods, whose overhead comes on top of their contracts.
     pub runtime_class: Option<String>,
     /// Whether this machine reaches the addresses of pods, as the machines of the cluster do. Otherwise the API server
     /// forwards all connections, which takes longer. Always so in the cluster itself.
@@ -37,7 +37,7 @@ pub struct KubernetesConfig {
     pub clock: Option<Clock>,
     /// Connects pods to other workloads.
     pub network: Arc<dyn Network>,
-    /// Provides files and images from the libraries of customers.
+    /// Provides files and images from the libraries of borrowers.
     pub library: Arc<dyn Library>,
     /// The port of their loopback address at which the cluster's machines get those images; `None` if pods can't use them.
     pub image_port: Option<u16>,
@@ -51,7 +51,7 @@ pub struct KubernetesConfig {
     pub gpu_class: Option<String>,
     /// Whether set-user-ID programs such as `sudo` work in new containers that want them.
     pub allows_sudo: bool,
-    /// The most Services that pods of customers may use, one for each name that a pod can open.
+    /// The most Services that pods of borrowers may use, one for each name that a pod can open.
     pub max_services: usize,
 }
 

@@ -31,7 +31,7 @@ pub struct GpuPool {
     pub unhealthy: u64,
 }
 
-/// GPUs of a machine that no pod of a customer can get.
+/// GPUs of a machine that no pod of a borrower can get.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnusableGpus {
     /// The facts that the cluster tells about them.

@@ -1,4 +1,4 @@
-//! Images from the libraries of customers: the machines of the cluster get them from this node, through a pod on each machine.
+//! Images from the libraries of borrowers: the machines of the cluster get them from this node, through a pod on each machine.
 //!
 //! ```text
 //! kubelet ── port on the loopback address of its machine ── pod of a DaemonSet ── Service without selector ── this node
@@ -145,7 +145,7 @@ pub(super) async fn remove(cluster: Arc<Cluster>) {
 }
 
 impl PodImages {
-    /// Gets the images of a pod from the customer's library.
+    /// Gets the images of a pod from the borrower's library.
     ///
     /// # Errors
     /// The reason, with the reference.
@@ -218,7 +218,7 @@ fn pods(program: String, target: SocketAddr, port: u16) -> DaemonSetSpec {
         resources: Some(ResourceRequirements { requests: Some(requests.into()), ..ResourceRequirements::default() }),
         ..Container::default()
     };
-    // Customers' pods may run on any machine.
+    // Borrowers' pods may run on any machine.
     let everywhere = Toleration { operator: Some("Exists".to_owned()), ..Toleration::default() };
     let labels = BTreeMap::from([(PROGRAM.to_owned(), format!("tombolo-{NAME}"))]);
     DaemonSetSpec {

@@ -14,10 +14,10 @@
 //! | `cluster` | access to the API server, calls to it, and this node's namespaces |
 //! | `capacity` | the free capacity of machines, the machine of each pod, and placeholders for sold capacity |
 //! | `gpus` | the GPUs of a machine: from device plugins and labels, or from ResourceSlices |
-//! | `images` | images from the libraries of customers, and what an image says about itself |
+//! | `images` | images from the libraries of borrowers, and what an image says about itself |
 //! | `volumes` | persistent volumes, and the claims that hold them |
 //! | `network` | names as Services, connections with pods, and the relay |
-//! | `calls` | what customers do with a running pod: commands, copies of files, logs, usage |
+//! | `calls` | what borrowers do with a running pod: commands, copies of files, logs, usage |
 //! | `liqo` | contracts whose pods Liqo runs |
 
 mod calls;

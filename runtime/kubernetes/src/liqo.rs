@@ -1,4 +1,4 @@
-//! Liqo as the fabric of a contract: the buyer creates a ResourceSlice, and the provider accepts it if the contract says the same.
+//! Liqo as the fabric of a contract: the borrower creates a ResourceSlice, and the provider accepts it if the contract says the same.
 //!
 //! | file | contents |
 //! |---|---|
@@ -9,7 +9,7 @@
 //! | `bindings.rs` | the cluster that may use each contract |
 //! | `survey.rs` | the state of Liqo, for `tombolo doctor` |
 //!
-//! The buyer's part is in the crate `virtual-node`.
+//! The borrower's part is in the crate `virtual-node`.
 
 mod bindings;
 mod objects;

@@ -41,7 +41,7 @@ impl Objects {
     /// Creates the objects of a pod, whose names start with `name`.
     ///
     /// # Errors
-    /// A sentence for the customer, if the pod's values can't be read, or the cluster would refuse them.
+    /// A sentence for the borrower, if the pod's values can't be read, or the cluster would refuse them.
     pub(super) fn of(
         spec: &PodSpec,
         name: &str,

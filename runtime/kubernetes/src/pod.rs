@@ -3,10 +3,10 @@
 //! | file | contents |
 //! |---|---|
 //! | `task.rs` | creates the pod, follows it, and replaces it |
-//! | `status.rs`, `report.rs` | the meaning of its status; the states of its containers, for the customer |
+//! | `status.rs`, `report.rs` | the meaning of its status; the states of its containers, for the borrower |
 //! | `output.rs` | copies the output of its containers to the log |
 //! | `program.rs` | runs this program in a container of any image |
-//! | `library_files.rs` | files from the libraries of customers |
+//! | `library_files.rs` | files from the libraries of borrowers |
 
 pub(crate) mod library_files;
 mod output;
@@ -41,7 +41,7 @@ pub(super) struct Workload {
     pub(super) logs: Arc<Logs>,
     pub(super) cluster: Arc<Cluster>,
     pub(super) key: Key,
-    /// The state of its containers, for the customer.
+    /// The state of its containers, for the borrower.
     pub(super) report: watch::Sender<PodReport>,
     pub(super) data: PodData,
     /// About the names that it has yet to look up again.

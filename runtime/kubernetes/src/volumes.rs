@@ -12,7 +12,7 @@
 //! | `helper.rs`, `quota.rs` | a pod of this program that mounts claims; room for it, and for claims, in a namespace |
 //! | `locks.rs` | keeps the users of a workload's claims apart |
 //! | `abilities.rs` | what the cluster's storage classes and policies permit |
-//! | `inside.rs`, `inside/` | what this program does in those pods, and in the customer's containers |
+//! | `inside.rs`, `inside/` | what this program does in those pods, and in the borrower's containers |
 
 pub(crate) mod abilities;
 mod changes;

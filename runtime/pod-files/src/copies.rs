@@ -1,7 +1,7 @@
 //! The streams on which owners copy files from and into containers.
 //!
 //! The provider's stream begins with one line: [`COPIED`], or the reason of a failure. The archive of a read follows that line, and
-//! the customer sends the archive of a write before it.
+//! the borrower sends the archive of a write before it.
 
 use std::io;
 use std::path::{Component, Path, PathBuf};

@@ -21,7 +21,7 @@ pub use volume_sync::RECORD;
 
 use self::root::{Found, Root, STAGED};
 use self::submitted::Submitted;
-pub use self::submitted::digest_of_link;
+pub use self::submitted::digest_of_symlink;
 use crate::Owner;
 
 /// The submitted file with a [`Fetched`]. Only its digest is kept, in the record, so that it is applied once.

@@ -1,4 +1,4 @@
-//! Rewrites the archives that customers copy into their containers.
+//! Rewrites the archives that borrowers copy into their containers.
 //!
 //! An engine unpacks as root: it would create devices, set any owner and attribute, and expand compressed data without a limit. So it
 //! gets a new archive with only folders, files and symbolic links, which belong to the container's user.
@@ -22,7 +22,7 @@ const BUFFER: usize = 256 << 10;
 /// Folders that only the container's own processes see.
 const OF_SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
 
-/// Why an upload is refused, for the customer.
+/// Why an upload is refused, for the borrower.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
     #[error("{0:?} points outside the folder")]
@@ -105,14 +105,14 @@ pub fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room:
     let mut previous = PathBuf::new();
     archive::read(BufReader::with_capacity(BUFFER, from), |entry| {
         let archive::Entry { path, size, .. } = entry;
-        let (kind, link) = match entry.kind {
+        let (kind, symlink) = match entry.kind {
             Kind::File => (EntryType::Regular, PathBuf::new()),
             Kind::Folder => (EntryType::Directory, PathBuf::new()),
             Kind::Symlink(target) => (EntryType::Symlink, target),
             Kind::HardLink(_) | Kind::Special => return Err(Refused::Special(path)),
             Kind::Outside => return Err(Refused::Outside(path)),
         };
-        let names = (path.as_os_str().len() + link.as_os_str().len()) as u64;
+        let names = (path.as_os_str().len() + symlink.as_os_str().len()) as u64;
         // The engine creates missing folders, too.
         let shared = path.components().zip(previous.components()).take_while(|(new, old)| new == old).count();
         let blocks = (path.components().count() - shared).max(1) as u64;
@@ -130,7 +130,7 @@ pub fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room:
         header.set_gid(destination.owner.1.into());
         if let Some(name) = destination.name_of(&path)? {
             if kind.is_symlink() {
-                rewritten.append_link(&mut header, name, link)?;
+                rewritten.append_link(&mut header, name, symlink)?;
             } else {
                 rewritten.append_data(&mut header, name, entry.content)?;
             }

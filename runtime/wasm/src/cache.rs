@@ -2,8 +2,8 @@
 //!
 //! The cache writes a file under a temporary name and then renames it. It checks the digest at every read. So it
 //! detects and drops torn and damaged files, which callers can then store again. Beyond the total limit, it evicts the
-//! least recently used module, but never one that a workload uses. A module from a customer only evicts other
-//! customers' modules, never those of the node's owner, which have a marker file. Only [`Cache::contains`],
+//! least recently used module, but never one that a workload uses. A module from a borrower only evicts other
+//! borrowers' modules, never those of the node's owner, which have a marker file. Only [`Cache::contains`],
 //! [`Cache::hold`] and [`Cache::total_bytes`] never wait for the disk.
 
 mod index;
@@ -137,13 +137,13 @@ impl Cache {
             index.uses += 1;
             let last_use = index.uses;
             let is_owners = owners.contains(&digest);
-            let owner = if is_owners { Owner::NodeOwner } else { Owner::Customer };
+            let owner = if is_owners { Owner::NodeOwner } else { Owner::Borrower };
             index.insert(digest, Module { size, last_use, users: 0, owner });
         }
         Ok(Self { directory, limits, index: Mutex::new(index), writing: Mutex::default() })
     }
 
-    /// Stores a module for the node's owner, and returns its digest. If a customer's module has the same bytes, it
+    /// Stores a module for the node's owner, and returns its digest. If a borrower's module has the same bytes, it
     /// becomes the owner's.
     pub fn put(&self, bytes: &[u8]) -> Result<Digest, CacheError> {
         self.fits(bytes)?;
@@ -152,14 +152,14 @@ impl Cache {
         Ok(digest)
     }
 
-    /// Stores a module from a customer, if its bytes match the expected digest.
+    /// Stores a module from a borrower, if its bytes match the expected digest.
     pub fn put_expecting(&self, expected: Digest, bytes: &[u8]) -> Result<(), CacheError> {
         self.fits(bytes)?;
         let found = Digest::of(bytes);
         if found != expected {
             return Err(CacheError::OtherContent { expected, found });
         }
-        self.store(expected, bytes, Owner::Customer)
+        self.store(expected, bytes, Owner::Borrower)
     }
 
     /// Returns the module's bytes after checking them.
@@ -204,8 +204,8 @@ impl Cache {
         self.index.lock().modules.get(&digest).map(|module| module.size)
     }
 
-    /// Returns the bytes of modules that one customer may use, so that others still find space.
-    pub(crate) fn customer_bytes(&self) -> u64 {
+    /// Returns the bytes of modules that one borrower may use, so that others still find space.
+    pub(crate) fn borrower_bytes(&self) -> u64 {
         self.limits.total_bytes / 2
     }
 
@@ -243,7 +243,7 @@ impl Cache {
         let mut index = self.index.lock();
         let size = bytes.len() as u64;
         let last_use = index.uses;
-        index.insert(digest, Module { size, last_use, users: 0, owner: Owner::Customer });
+        index.insert(digest, Module { size, last_use, users: 0, owner: Owner::Borrower });
         Ok(())
     }
 
@@ -280,7 +280,7 @@ impl Cache {
         }
     }
 
-    /// Drops a module whose file is missing or damaged, with its marker: a customer may store the same module later.
+    /// Drops a module whose file is missing or damaged, with its marker: a borrower may store the same module later.
     fn discard(&self, digest: Digest) -> Result<(), CacheError> {
         let _writing = self.writing.lock();
         // Another caller may have stored it again since this one read the file.
@@ -340,7 +340,7 @@ fn read_directory(directory: &Path, found: &mut Vec<(u128, Digest, u64)>) -> io:
             }
         }
     }
-    // A marker without its module would make a customer's later copy the owner's.
+    // A marker without its module would make a borrower's later copy the owner's.
     let stored: BTreeSet<_> = found.iter().map(|(_, digest, _)| *digest).collect();
     for digest in owners.difference(&stored) {
         fs::remove_file(directory.join(digest.to_string()).with_extension(OWNER_MARKER))?;

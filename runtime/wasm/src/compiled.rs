@@ -1,4 +1,4 @@
-//! Turns modules into programs, so that no customer delays another.
+//! Turns modules into programs, so that no borrower delays another.
 //!
 //! A workload gets its program from memory (`ready`), or loads it from the disk (`store`, `loader`), or first has it compiled by a
 //! process with limits (`process`, `child`). A driver without such a process compiles on its own threads. Compiling and loading
@@ -33,8 +33,8 @@ use self::process::Failure;
 pub(crate) use self::ready::Limits;
 use self::ready::{Claim, Compilation, Compiled, Ready};
 use self::store::{Code, Outcome, Store};
+use crate::borrowers::Part;
 use crate::cache::{Cache, CacheError};
-use crate::customers::Part;
 use crate::guest::Guest;
 use crate::inspect::{Kind, inspect, kind_of};
 
@@ -58,7 +58,7 @@ pub(crate) enum Program {
 pub(crate) struct Request<'a> {
     pub(crate) digest: Digest,
     /// Requests with the same name take turns.
-    pub(crate) customer: &'a str,
+    pub(crate) borrower: &'a str,
     /// Limits the size of the code.
     pub(crate) part: Option<&'a Part>,
     pub(crate) logs: &'a Logs,
@@ -119,7 +119,7 @@ impl Compiler {
         let mut linker = Linker::new(&engine);
         wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
         wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
-        // At least two, so that one customer never has all; at most four, since each takes much memory.
+        // At least two, so that one borrower never has all; at most four, since each takes much memory.
         let slots = (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(2, 4);
         let [compiling, loading] = [(); 2].map(|()| [FairSemaphore::new(slots, 1), FairSemaphore::new(slots, 1)]);
         Ok(Arc::new(Self { engine, linker, cache, limits, ready: Mutex::default(), outside, compiling, loading }))
@@ -171,17 +171,17 @@ impl Compiler {
         CompileError::CutShort
     }
 
-    /// Carries out the next step in the customer's turn.
+    /// Carries out the next step in the borrower's turn.
     async fn advance(self: &Arc<Self>, slot: &Arc<Compilation>, request: &Request<'_>) -> Result<(), CompileError> {
         let (step, turn, claim) = loop {
-            // A workload claims the module only in its turn, so that it never makes other customers wait in its queue.
+            // A workload claims the module only in its turn, so that it never makes other borrowers wait in its queue.
             slot.until_unclaimed().await;
             let step = self.next_step(slot, request)?;
             let turns = match step {
                 Step::Compile { is_large } => &self.compiling[usize::from(is_large)],
                 Step::Load(code) => &self.loading[usize::from(code.bytes > SMALL_CODE)],
             };
-            let turn = turns.take(request.customer).await.map_err(|_| CompileError::CutShort)?;
+            let turn = turns.take(request.borrower).await.map_err(|_| CompileError::CutShort)?;
             match slot.claim() {
                 Some(_) if slot.compiled.initialized() => return Ok(()),
                 Some(claim) if self.next_step(slot, request)? == step => break (step, turn, claim),

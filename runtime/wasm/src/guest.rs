@@ -44,7 +44,7 @@ pub(crate) struct WorkloadContext {
     pub(crate) account: Account,
     pub(crate) budget: Arc<Budget>,
     pub(crate) scratch: Option<PathBuf>,
-    /// References to files of the customer's library, by the folders at which the guest finds them.
+    /// References to files of the borrower's library, by the folders at which the guest finds them.
     pub(crate) mounts: BTreeMap<String, String>,
     /// The folders with these files on this machine, once they are here.
     pub(crate) files: OnceLock<Folders>,

@@ -4,11 +4,11 @@
 //! (`ticker`), is charged for its processor time and paused when it exceeds its share (`cpu`), and takes memory
 //! from its workload's budget only (`memory`). By default, guests have no access to files, sockets or other
 //! hosts; such calls return an error and don't end the guest. `task` runs one workload, and `service` serves HTTP. `cache` stores
-//! modules by digest, and `compiled` compiles them within the shares of their `customers`.
+//! modules by digest, and `compiled` compiles them within the shares of their `borrowers`.
 //!
 //! | subject | files |
 //! |---|---|
-//! | stored modules | `cache.rs`, `inspect.rs`, `customers.rs` |
+//! | stored modules | `cache.rs`, `inspect.rs`, `borrowers.rs` |
 //! | compiling in a separate process with resource limits | `compiled.rs` |
 //! | running a workload | `task.rs`, `guest.rs`, `scratch.rs` |
 //! | its limits | `cpu.rs`, `ticker.rs`, `memory.rs`, `handles.rs` |
@@ -16,10 +16,10 @@
 //! | outgoing requests | `outgoing.rs`, `hosts.rs`, `neighbours.rs` |
 #![warn(missing_docs)]
 
+mod borrowers;
 mod cache;
 mod compiled;
 mod cpu;
-mod customers;
 mod guest;
 mod handles;
 mod hosts;
@@ -58,14 +58,14 @@ use self::guest::WorkloadContext;
 use self::outgoing::Dialler;
 use self::task::{Workload, WorkloadTask};
 use self::ticker::Ticker;
+use crate::borrowers::Shares;
 use crate::cpu::Account;
-use crate::customers::Shares;
 use crate::memory::Budget;
 use crate::neighbours::Neighbours;
 
+pub use self::borrowers::Borrowers;
 pub use self::cache::{Cache, CacheError, CacheLimits, InUse};
 pub use self::compiled::{CompilerProcess, compile_component};
-pub use self::customers::Customers;
 pub use self::hosts::common_hosts;
 pub use self::inspect::{Kind, NotAComponent, inspect};
 
@@ -98,11 +98,11 @@ pub struct Config {
     pub compiler: Option<CompilerProcess>,
     /// Connects workloads to each other.
     pub network: Arc<dyn Network>,
-    /// Provides files from the libraries of customers.
+    /// Provides files from the libraries of borrowers.
     pub library: Arc<dyn Library>,
-    /// Lets customers take turns at the compiler, and limits the components of each to half of the cache, and their compiled code
+    /// Lets borrowers take turns at the compiler, and limits the components of each to half of the cache, and their compiled code
     /// to about their memory. Without it, each workload has its own turn, and no such limits.
-    pub customers: Option<Arc<dyn Customers>>,
+    pub borrowers: Option<Arc<dyn Borrowers>>,
 }
 
 impl Default for Config {
@@ -123,7 +123,7 @@ impl Default for Config {
             compiler: None,
             network: Arc::new(Isolated),
             library: Arc::new(NoLibrary),
-            customers: None,
+            borrowers: None,
         }
     }
 }
@@ -171,7 +171,7 @@ impl Wasm {
         let guests =
             guests.event_interval(4).thread_name("wasm-guest").enable_all().build().map_err(OpenError::Threads)?;
         Ok(Self {
-            shares: Arc::new(Shares::new(cache.customer_bytes())),
+            shares: Arc::new(Shares::new(cache.borrower_bytes())),
             config,
             cache,
             compiler,
@@ -222,20 +222,20 @@ impl Backend for Wasm {
         let setup = self.setup(spec, mounts)?;
         let id = setup.spec.id.clone();
         let module = self.cache.hold(setup.spec.component).ok_or(StartError::UnknownModule(setup.spec.component))?;
-        let (customer, part) = match &self.config.customers {
+        let (borrower, part) = match &self.config.borrowers {
             None => (id.clone(), None),
-            Some(customers) => {
-                let customer = customers.of(&id).await;
+            Some(borrowers) => {
+                let borrower = borrowers.of(&id).await;
                 let size = self.cache.size(setup.spec.component).unwrap_or(0);
-                let part = customer.as_ref().map(|customer| self.shares.admit(customer, &setup.spec, size)).transpose();
-                (customer.unwrap_or_default(), part.map_err(|error| StartError::Invalid(error.to_string()))?)
+                let part = borrower.as_ref().map(|borrower| self.shares.admit(borrower, &setup.spec, size)).transpose();
+                (borrower.unwrap_or_default(), part.map_err(|error| StartError::Invalid(error.to_string()))?)
             }
         };
         let workload = Workload::new(setup, self.reports.clone());
         self.workloads.insert(&id, &workload)?;
         let workload_task = WorkloadTask {
             workload: Arc::clone(&workload),
-            customer,
+            borrower,
             compiler: Arc::clone(&self.compiler),
             library: Arc::clone(&self.config.library),
             ticker: Arc::clone(&self.ticker),

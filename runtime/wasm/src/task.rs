@@ -23,9 +23,9 @@ use super::guest::{Guest, WorkloadContext, reason};
 use super::scratch;
 use super::service::Service;
 use super::ticker::Ticker;
+use crate::borrowers::Part;
 use crate::cache::InUse;
 use crate::cpu::Metered;
-use crate::customers::Part;
 
 /// State shared between the driver and a workload's task.
 pub(crate) struct Workload {
@@ -46,7 +46,7 @@ impl Workload {
 pub(crate) struct WorkloadTask {
     pub(crate) workload: Arc<Workload>,
     /// The name of its queue at the compiler.
-    pub(crate) customer: String,
+    pub(crate) borrower: String,
     pub(crate) compiler: Arc<Compiler>,
     pub(crate) library: Arc<dyn Library>,
     pub(crate) ticker: Arc<Ticker>,
@@ -54,7 +54,7 @@ pub(crate) struct WorkloadTask {
 }
 
 impl WorkloadTask {
-    /// Runs until the workload is stopped; holds the module and the part of its customer's share until it has ended.
+    /// Runs until the workload is stopped; holds the module and the part of its borrower's share until it has ended.
     pub(crate) async fn run_until_stopped(self, module: InUse, part: Option<Part>) {
         if let Some(directory) = self.workload.setup.scratch.clone()
             && let Err(error) = scratch::make(directory).await
@@ -84,7 +84,7 @@ impl WorkloadTask {
         if let Err(status) = self.copy_files().await {
             return status;
         }
-        let request = Request { digest: setup.spec.component, customer: &self.customer, part, logs: &setup.logs };
+        let request = Request { digest: setup.spec.component, borrower: &self.borrower, part, logs: &setup.logs };
         let program = match self.compiler.program(request).await {
             Ok(program) => program,
             Err(CompileError::Cache(error)) => {
@@ -129,7 +129,7 @@ impl WorkloadTask {
         }
     }
 
-    /// Gets the files of the customer's library that the workload reads.
+    /// Gets the files of the borrower's library that the workload reads.
     async fn copy_files(&self) -> Result<(), Status> {
         let setup = &self.workload.setup;
         // The program has done nothing yet, so it can't do anything twice.

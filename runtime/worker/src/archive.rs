@@ -251,7 +251,7 @@ pub(crate) fn unpack_input(archives: &[impl AsRef<Path>], into: &Path) -> io::Re
 }
 
 /// Returns the name of each link in an archive, and the digest of its target's path.
-pub(crate) fn links(archive: &Path) -> io::Result<Vec<(PathBuf, Digest)>> {
+pub(crate) fn symlinks(archive: &Path) -> io::Result<Vec<(PathBuf, Digest)>> {
     let mut found = Vec::new();
     for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
         let entry = entry?;

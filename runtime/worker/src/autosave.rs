@@ -1,6 +1,6 @@
 //! Keeps the files of a shell safe from a crash.
 //!
-//! While they change, the customer gets small checkpoints, in case the provider never returns. If the provider still has the folder
+//! While they change, the borrower gets small checkpoints, in case the provider never returns. If the provider still has the folder
 //! after a crash, the next worker hands over all of it, as if the shell had been interrupted in order.
 
 use std::{
@@ -70,7 +70,7 @@ pub(crate) fn mark_start(checkpoint: &Path) -> io::Result<Option<String>> {
     }))
 }
 
-/// Offers a checkpoint whenever the files have changed, and the customer has the one before. It never pauses the user's programs.
+/// Offers a checkpoint whenever the files have changed, and the borrower has the one before. It never pauses the user's programs.
 pub(crate) fn watch(shared: &Shared) {
     let mut packed = None;
     while !shared.state.lock().has_ended {
@@ -158,7 +158,7 @@ pub(crate) fn recover(shared: &Shared) -> io::Result<()> {
     let work = Folder::reopen(shared.path("work"), &out, fingerprints, origins);
     let written = work.collect(true, true);
     shared.state.lock().saved.streams = streams;
-    // Without it, the shell starts from the customer's checkpoint, and says so.
+    // Without it, the shell starts from the borrower's checkpoint, and says so.
     let checkpoint = checkpoints::last(shared, &Cut::default(), Some(&work)).unwrap_or_default();
     let end = TaskEnd { attempt, failure: Some(Cause::Lost), duration: clock::time().since(started) };
     let details =

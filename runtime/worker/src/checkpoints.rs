@@ -1,4 +1,4 @@
-//! Packs the files that a task saves in its checkpoint folder, for the customer to fetch.
+//! Packs the files that a task saves in its checkpoint folder, for the borrower to fetch.
 //!
 //! It prefers a moment when the whole folder is quiet. If none comes, it takes one when each changed file is either closed, or
 //! grows slowly like a log.
@@ -89,7 +89,7 @@ fn has_shrunk(packed: &Listing, name: &Path, size: u64) -> bool {
     packed.get(name).is_some_and(|old| size < old.size)
 }
 
-/// Packs each new state of the folder, once the customer has the one before.
+/// Packs each new state of the folder, once the borrower has the one before.
 pub(crate) fn watch(shared: &Shared) {
     let folder = shared.path("checkpoint");
     let mut history = History::default();
@@ -137,7 +137,7 @@ pub(crate) fn warn_of(shared: &Shared, error: &io::Error) {
     warn(shared, Some(format!("the checkpoint was not updated, because {error}")));
 }
 
-/// Makes a checkpoint of the running task, and offers it to the customer.
+/// Makes a checkpoint of the running task, and offers it to the borrower.
 fn offer(shared: &Shared, history: &mut History, logs: &BTreeSet<PathBuf>, family: &Family) -> io::Result<()> {
     let is_paused = history.needs_pause && shared.pause.begin();
     let copied = copy(shared, history, logs, family, is_paused);

@@ -79,15 +79,17 @@ impl OpenFiles {
         let mut open = Self::default();
         let is_denied = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
         for member in members {
-            let links = fs::read_dir(format!("/proc/{}/fd", member.id));
-            open.has_unknown |= links.as_ref().is_err_and(is_denied);
-            let links = links.into_iter().flatten().flatten();
-            for link in links.filter(|link| link.metadata().is_ok_and(|metadata| metadata.mode() & 0o200 != 0)) {
-                let file = fs::read_link(link.path());
+            let symlinks = fs::read_dir(format!("/proc/{}/fd", member.id));
+            open.has_unknown |= symlinks.as_ref().is_err_and(is_denied);
+            let symlinks = symlinks.into_iter().flatten().flatten();
+            for symlink in
+                symlinks.filter(|symlink| symlink.metadata().is_ok_and(|metadata| metadata.mode() & 0o200 != 0))
+            {
+                let file = fs::read_link(symlink.path());
                 open.has_unknown |= file.as_ref().is_err_and(is_denied);
                 let file = file.ok().filter(|file| file.is_file());
                 open.updated.extend(
-                    file.clone().filter(|_| link.metadata().is_ok_and(|metadata| metadata.mode() & 0o400 != 0)),
+                    file.clone().filter(|_| symlink.metadata().is_ok_and(|metadata| metadata.mode() & 0o400 != 0)),
                 );
                 open.known.extend(file);
             }
@@ -229,9 +231,9 @@ impl Family {
 
     /// Returns the files to which their standard output and standard error go.
     pub(crate) fn logs(&self) -> BTreeSet<PathBuf> {
-        let links =
+        let symlinks =
             self.members().into_iter().flat_map(|member| [1, 2].map(|fd| format!("/proc/{}/fd/{fd}", member.id)));
-        links.flat_map(fs::read_link).collect()
+        symlinks.flat_map(fs::read_link).collect()
     }
 
     /// Returns the files that they have open for writing.

@@ -1,14 +1,14 @@
-//! The worker: the first process of a job's container. It runs one task after another, and keeps each result until its customer has
+//! The worker: the first process of a job's container. It runs one task after another, and keeps each result until its borrower has
 //! stored it. It needs nothing of the image.
 //!
 //! ```text
-//!  customer ── plan ──► queue ──► runner ── output, files ──► archive ── pulled, confirmed ──► removed
-//!                 └───► share ──────▲ while the customer is away
+//!  borrower ── plan ──► queue ──► runner ── output, files ──► archive ── pulled, confirmed ──► removed
+//!                 └───► share ──────▲ while the borrower is away
 //! ```
 //!
 //! | file | contents |
 //! |---|---|
-//! | `messages.rs`, `server.rs` | the messages between customer and worker; the worker's end of their connections |
+//! | `messages.rs`, `server.rs` | the messages between borrower and worker; the worker's end of their connections |
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
 //! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
@@ -107,7 +107,7 @@ pub struct Settings {
     pub folder: PathBuf,
     /// The folder with the packed input; it may be missing.
     pub input: PathBuf,
-    /// The key that the customer must send.
+    /// The key that the borrower must send.
     pub key: Key,
     /// The command, with its placeholders.
     pub command: Vec<String>,
@@ -121,7 +121,7 @@ pub struct Settings {
     pub image_folder: Option<PathBuf>,
 }
 
-/// Runs the worker of this container, until it has no tasks and its customer is away.
+/// Runs the worker of this container, until it has no tasks and its borrower is away.
 ///
 /// # Errors
 /// If it can't listen, or can't write to its volume.
@@ -171,7 +171,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
     if shared.state.lock().is_leaving { program::exit_as_terminated() } else { Ok(()) }
 }
 
-/// Runs a worker that accepts its customer at `listener`.
+/// Runs a worker that accepts its borrower at `listener`.
 ///
 /// # Errors
 /// If it can't write to its folder.

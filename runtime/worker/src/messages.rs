@@ -1,6 +1,6 @@
-//! The messages between a customer and its worker. Each is its length (`u32`, big-endian) and JSON; some are followed by bytes.
+//! The messages between a borrower and its worker. Each is its length (`u32`, big-endian) and JSON; some are followed by bytes.
 //!
-//! Each connection begins with an [`Opening`]. The customer opens all of them except [`Call::Hold`].
+//! Each connection begins with an [`Opening`]. The borrower opens all of them except [`Call::Hold`].
 
 use std::{
     io::{self, Read, Write},
@@ -17,7 +17,7 @@ pub const VERSION: u32 = 2;
 pub const MAX_MESSAGE: u32 = 1 << 20;
 /// Archives up to this size follow their [`Report::Ended`], so that small tasks need no further request.
 pub const MAX_INLINE: u64 = 64 << 10;
-/// The most results that a worker reports before the customer confirms some.
+/// The most results that a worker reports before the borrower confirms some.
 pub const WINDOW: usize = 1024;
 /// The most bytes of one stream in an [`OutputPart`].
 pub const MAX_OUTPUT: u64 = 256 << 10;
@@ -50,9 +50,9 @@ pub enum Call {
     Fetch { id: u64, from: u64 },
     /// An [`OutputPart`] follows with its bytes, or `null` if the task doesn't run. The offsets count only for the same run.
     Output { task: u32, run: Option<u64>, from: [u64; 2] },
-    /// The customer sends so many bytes of a checkpoint, and the worker `true` once it has them.
+    /// The borrower sends so many bytes of a checkpoint, and the worker `true` once it has them.
     Restore { task: u32, size: u64 },
-    /// The worker repeatedly sends a list of the tasks whose scattered files it needs, which may be empty. The customer responds
+    /// The worker repeatedly sends a list of the tasks whose scattered files it needs, which may be empty. The borrower responds
     /// with a list of [`Supply`] for the first few, followed by their archives.
     Supply,
     /// The provider keeps the worker from starting tasks until this connection closes. The worker sends `true` once it is idle.
@@ -60,7 +60,7 @@ pub enum Call {
     Hold { grace: Span },
 }
 
-/// The settings of a job, and what its customer understands.
+/// The settings of a job, and what its borrower understands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     #[serde(flatten)]
@@ -89,7 +89,7 @@ pub struct Assignment {
     pub interrupts: bool,
 }
 
-/// A message of the customer.
+/// A message of the borrower.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Order {
@@ -136,7 +136,7 @@ pub struct Outcome {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Details {
-    /// Whether it was stopped by its customer or its provider. Its failure is then `Lost`, and the attempt may run again.
+    /// Whether it was stopped by its borrower or its provider. Its failure is then `Lost`, and the attempt may run again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_interrupted: bool,
     /// Whether it was killed because the provider's machine ran out of memory.

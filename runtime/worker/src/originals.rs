@@ -29,7 +29,7 @@ impl Originals {
         if !self.is_indexed {
             for archive in archives {
                 self.extents.extend(archive::extents(archive, Path::new(""))?);
-                self.digests.extend(archive::links(archive)?);
+                self.digests.extend(archive::symlinks(archive)?);
             }
             self.is_indexed = true;
         }

@@ -69,7 +69,7 @@ const SIGNALLED: i32 = 128;
 pub(crate) enum Halt {
     /// Nobody needs its result.
     Cancel,
-    /// Its customer or its provider stops it, with this grace period.
+    /// Its borrower or its provider stops it, with this grace period.
     Interrupt(Span),
     DiskLimit,
 }

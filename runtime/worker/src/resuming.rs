@@ -155,7 +155,7 @@ pub(crate) fn ensure_readable(path: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
 }
 
-/// Unpacks the checkpoint that the customer has sent for a task.
+/// Unpacks the checkpoint that the borrower has sent for a task.
 pub(crate) fn restore(
     shared: &Shared,
     task: u32,

@@ -69,7 +69,7 @@ struct Runner<'a> {
 pub(crate) fn take_over(settings: Settings) -> io::Result<Shared> {
     let shared = Shared::restore(settings)?;
     if shared.settings.is_shell {
-        // If this fails, the shell starts from the customer's checkpoint.
+        // If this fails, the shell starts from the borrower's checkpoint.
         let _ = autosave::recover(&shared);
     }
     Unfinished::forget(&shared.settings);
@@ -80,7 +80,7 @@ pub(crate) fn take_over(settings: Settings) -> io::Result<Shared> {
     Ok(shared)
 }
 
-/// Runs tasks, until there are none and the customer has been away for a lease, or the provider stops the worker.
+/// Runs tasks, until there are none and the borrower has been away for a lease, or the provider stops the worker.
 pub(crate) fn run(shared: &Shared) -> io::Result<()> {
     let values = match fs::read(shared.settings.input.join(VALUES_FILE)) {
         Ok(bytes) => serde_json::from_slice(&bytes)?,
@@ -165,7 +165,7 @@ impl Runner<'_> {
         let outcome = outcome.transpose()?;
         Unfinished::forget(&shared.settings);
         self.survivors = self.survivors.take().or(ended.family.filter(|_| ended.has_survivors));
-        // The customer sees the task either running or finished.
+        // The borrower sees the task either running or finished.
         let halt = shared.change(|state| {
             let halt = state.running.and_then(|running| running.halt);
             state.finish(outcome).map(|()| halt)

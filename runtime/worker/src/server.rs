@@ -1,4 +1,4 @@
-//! The worker's end of the connections from its customer and its provider.
+//! The worker's end of the connections from its borrower and its provider.
 
 use std::{
     fs::{self, File},
@@ -31,7 +31,7 @@ const OUTPUT_INTERVAL: Duration = Duration::from_millis(20);
 /// The pause between two checks of whether a held worker is idle. The owner of the machine may be waiting for it.
 const HOLD_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after a batch of reports, for each report in it and at most. The results of very short tasks gather meanwhile, so that
-/// the customer stores them with one sync.
+/// the borrower stores them with one sync.
 const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 const MAX_REPORT_INTERVAL: Duration = Duration::from_millis(40);
 
@@ -40,7 +40,7 @@ pub(crate) fn accept(shared: &Arc<Shared>, listener: &Socket) {
     loop {
         let stream = listener.accept().map(|(stream, _)| stream);
         let shared = Arc::clone(shared);
-        // The customer connects again after any failure.
+        // The borrower connects again after any failure.
         if stream.and_then(|stream| thread::Builder::new().spawn(move || serve(&shared, stream))).is_err() {
             thread::sleep(OUTPUT_INTERVAL);
         }
@@ -150,7 +150,7 @@ fn control(shared: &Shared, stream: &Socket, hello: Hello) -> io::Result<()> {
     let interval = heartbeat(hello.brief.lease);
     stream.set_read_timeout(Some(interval * 3))?;
     if let Some(address) = hello.brief.return_address {
-        // An earlier connection may have written it. With a full disk, the customer must still get its results now.
+        // An earlier connection may have written it. With a full disk, the borrower must still get its results now.
         let file = File::create_new(shared.path(RETURN_ADDRESS_FILE));
         let _ = file.and_then(|mut file| file.write_all(&serde_json::to_vec(&address)?));
     }
@@ -199,7 +199,7 @@ fn report(shared: &Shared, stream: &Socket, connection: u64, interval: Duration)
             if let Report::Ended(outcome) = &report
                 && let Some(size) = outcome.inline()
             {
-                // If a task has removed the archive, the customer finds it damaged, and has the task run again.
+                // If a task has removed the archive, the borrower finds it damaged, and has the task run again.
                 let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or_default());
                 let _ = shared.parcel(outcome.run).send(0, &mut bytes);
                 io::copy(&mut bytes.chain(io::repeat(0)).take(size), &mut stream)?;

@@ -21,7 +21,7 @@ pub(crate) fn listen(shared: &Arc<Shared>) -> io::Result<()> {
         for origin in signals.forever().filter(|origin| origin.process.is_none_or(|sender| sender.pid == 0)) {
             shared.change(|state| match origin.signal {
                 SIGXFSZ => state.halt(Halt::DiskLimit),
-                // No customer has connected yet, so there is nothing to save or to report.
+                // No borrower has connected yet, so there is nothing to save or to report.
                 _ if state.connection == 0 => exit_as_terminated(),
                 _ => state.leave(),
             });

@@ -31,7 +31,7 @@ struct State {
     mode: u32,
     owner: (u32, u32),
     /// The number of a file's names.
-    links: u64,
+    hard_links: u64,
     /// `None` for a folder.
     file: Option<Stamp>,
 }
@@ -39,7 +39,7 @@ struct State {
 #[derive(Debug, Clone)]
 enum Content {
     Folder,
-    Link(PathBuf),
+    Symlink(PathBuf),
     File(Extent),
     /// A special file, or one for whose copy there was no room.
     Unsaved,
@@ -54,8 +54,8 @@ pub(crate) struct Snapshot {
 impl State {
     fn of(found: &Metadata) -> Self {
         let file = (!found.is_dir()).then(|| Stamp::of(found));
-        let links = if found.is_dir() { 1 } else { found.nlink() };
-        Self { mode: found.mode(), owner: (found.uid(), found.gid()), links, file }
+        let hard_links = if found.is_dir() { 1 } else { found.nlink() };
+        Self { mode: found.mode(), owner: (found.uid(), found.gid()), hard_links, file }
     }
 
     fn size(&self) -> u64 {
@@ -80,7 +80,7 @@ impl Snapshot {
         let known = |path: &OsString, now: &State| {
             let unchanged = self.entries.get(path).filter(|entry| entry.0 == *now).map(|entry| entry.1.clone());
             // A copy would no longer be linked to the file's other names.
-            unchanged.or_else(|| (now.links > 1).then_some(Content::Unsaved))
+            unchanged.or_else(|| (now.hard_links > 1).then_some(Content::Unsaved))
         };
         Self::take_with(self.roots.clone(), known, store, room)
     }
@@ -101,7 +101,7 @@ impl Snapshot {
             io::Result::Ok(if found.is_dir() {
                 Content::Folder
             } else if found.is_symlink() {
-                Content::Link(fs::read_link(path)?)
+                Content::Symlink(fs::read_link(path)?)
             } else if found.is_file() && offset + found.len() <= room {
                 let size = io::copy(&mut File::open(path)?.take(found.len()), &mut copies)?;
                 Content::File(Extent { file: Arc::clone(&store), offset, size })
@@ -213,7 +213,7 @@ fn remove(path: &Path, keeps_folder: bool) -> io::Result<()> {
 fn create(path: &Path, state: &State, content: &Content) -> io::Result<()> {
     match content {
         Content::Folder => fs::create_dir_all(path)?,
-        Content::Link(target) => {
+        Content::Symlink(target) => {
             symlink(target, path)?;
             // With another time, it would pass for a link that the setup has made.
             return Ok(utimensat(CWD, path, &state.times(), AtFlags::SYMLINK_NOFOLLOW)?);

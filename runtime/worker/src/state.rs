@@ -26,11 +26,11 @@ use crate::{
     supplies::{Archive, Supplies},
 };
 
-/// The lease before the customer has named its own.
+/// The lease before the borrower has named its own.
 const DEFAULT_LEASE: Span = Span::secs(60);
 /// Waiting results of up to this many bytes are not to blame when a task exceeds the disk limit.
 const NEGLIGIBLE: u64 = 1 << 20;
-/// The pause after the machine has run out of memory. A connected customer closes the slot before it ends.
+/// The pause after the machine has run out of memory. A connected borrower closes the slot before it ends.
 const SHORTAGE_PAUSE: Duration = Duration::from_secs(60);
 
 pub(crate) struct Shared {
@@ -62,7 +62,7 @@ pub(crate) struct Running {
     pub(crate) halt: Option<Halt>,
     /// Whether the checkpoint folder belongs to its program: it is neither being restored nor being packed.
     pub(crate) is_saving: bool,
-    /// Its checkpoint, until the customer has it.
+    /// Its checkpoint, until the borrower has it.
     pub(crate) checkpoint: Option<(u64, Packed)>,
 }
 
@@ -93,7 +93,7 @@ pub(crate) struct State {
     shortage_at: Option<Instant>,
     /// How many results the present connection has got.
     pub(crate) reported: usize,
-    /// How many archives the customer is fetching.
+    /// How many archives the borrower is fetching.
     pub(crate) transfers: usize,
     journal: Journal,
     /// The number of the latest connection for plans.
@@ -102,13 +102,13 @@ pub(crate) struct State {
     pub(crate) alone_since: Option<Instant>,
     /// Whether the provider is stopping the container.
     pub(crate) is_leaving: bool,
-    /// Whether the customer has yet to be told so.
+    /// Whether the borrower has yet to be told so.
     pub(crate) must_report_leaving: bool,
     /// The time that a task gets to exit then.
     pub(crate) grace: Span,
     /// The number of connections with which the provider holds back new tasks.
     pub(crate) holds: usize,
-    /// Whether no task is running, and the customer isn't fetching any results.
+    /// Whether no task is running, and the borrower isn't fetching any results.
     pub(crate) is_idle: bool,
     pub(crate) has_ended: bool,
 }
@@ -162,7 +162,7 @@ impl Shared {
         Parcel::new(&self.path(RESULTS_FOLDER), id)
     }
 
-    /// Returns the path of the checkpoint that the customer has sent for a task.
+    /// Returns the path of the checkpoint that the borrower has sent for a task.
     pub(crate) fn restored(&self, task: u32) -> PathBuf {
         self.path("restored").join(task.to_string())
     }
@@ -179,7 +179,7 @@ impl Shared {
         self.changed.wait_for(state, time);
     }
 
-    /// Removes results and checkpoints that the customer no longer needs.
+    /// Removes results and checkpoints that the borrower no longer needs.
     pub(crate) fn remove(&self, ids: &[u64]) -> io::Result<()> {
         let ids: BTreeSet<_> = ids.iter().copied().collect();
         let state = self.state.lock();
@@ -224,7 +224,7 @@ impl State {
         self.halt(Halt::Interrupt(self.grace));
     }
 
-    /// Offers a checkpoint to the customer. Returns `false` if its run has ended meanwhile.
+    /// Offers a checkpoint to the borrower. Returns `false` if its run has ended meanwhile.
     pub(crate) fn offer(&mut self, run: u64, file: File, archive: Packed) -> bool {
         let Some(running) = self.running.as_mut().filter(|running| running.run == run && running.is_saving) else {
             return false;
@@ -266,7 +266,7 @@ impl State {
             self.supply = Some(supplies.take(self.queue.front()?.task)?);
             return self.queue.pop_front();
         }
-        // A customer that closes the slot disconnects a moment before.
+        // A borrower that closes the slot disconnects a moment before.
         let is_away = self.alone_for() >= heartbeat(self.lease());
         loop {
             let attempt =
@@ -277,7 +277,7 @@ impl State {
         }
     }
 
-    /// Returns the tasks whose scattered files the customer should send now.
+    /// Returns the tasks whose scattered files the borrower should send now.
     pub(crate) fn wanted_supplies(&mut self) -> Vec<u32> {
         let queued = self.queue.iter().filter(|attempt| !self.done.contains(attempt)).map(|attempt| attempt.task);
         self.supplies.as_mut().map(|supplies| supplies.wanted(queued.collect())).unwrap_or_default()
@@ -309,7 +309,7 @@ impl State {
         self.journal.shorten(&self.results, has_interruption)
     }
 
-    /// Returns the running task, and the finished ones whose results the customer has yet to get.
+    /// Returns the running task, and the finished ones whose results the borrower has yet to get.
     pub(crate) fn progress(&self) -> Progress {
         let is_missing = |at: usize, outcome: &Outcome| {
             at >= self.reported
@@ -322,7 +322,7 @@ impl State {
         Progress { running: self.attempt(), finished }
     }
 
-    /// Forgets the ends that the customer has confirmed: a new connection may ask for those tasks again.
+    /// Forgets the ends that the borrower has confirmed: a new connection may ask for those tasks again.
     pub(crate) fn begin_connection(&mut self, Hello { brief, scatters, .. }: Hello) -> u64 {
         self.supplies = scatters.then(|| self.supplies.take().unwrap_or_default());
         self.done = self.results.iter().filter_map(ended).collect();

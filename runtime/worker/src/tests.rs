@@ -1,4 +1,4 @@
-//! The worker as its customer sees it, with real programs.
+//! The worker as its borrower sees it, with real programs.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod endings;
@@ -88,12 +88,12 @@ impl Worker {
     }
 
     /// Returns a connection for plans, and the first report.
-    fn connect(&self, brief: Brief) -> (Customer, Progress) {
+    fn connect(&self, brief: Brief) -> (Borrower, Progress) {
         let mut stream = self.call(KEY, Call::Control(Hello { brief, version: VERSION, scatters: false }));
         let Report::Progress(progress) = read(&mut stream).unwrap() else {
             panic!("the first report must be of progress")
         };
-        (Customer(stream), progress)
+        (Borrower(stream), progress)
     }
 }
 
@@ -111,9 +111,9 @@ fn brief(out: &[&str]) -> Brief {
     }
 }
 
-struct Customer(TcpStream);
+struct Borrower(TcpStream);
 
-impl Customer {
+impl Borrower {
     fn plan(&mut self, tasks: &[u32], share: Share) {
         let plan = Plan { tasks: tasks.iter().copied().map(Attempt::first).collect(), share };
         write(&mut self.0, &Order::Plan(Assignment { plan, interrupts: false })).unwrap();
@@ -167,11 +167,11 @@ fn each_result_has_only_the_output_and_the_wanted_files_of_its_task() {
     let worker = Worker::start(
         "cat made; ls out >/dev/stderr; echo {#} >out/{#}; echo {#} > app; touch other; exit $(({#} - 1))",
     );
-    let (mut customer, _) =
+    let (mut borrower, _) =
         worker.connect(Brief { setup: Some("echo once >>made".to_owned()), ..brief(&["out", "app"]) });
-    customer.plan(&[1, 2], Share::default());
+    borrower.plan(&[1, 2], Share::default());
     for (task, failure) in [("1", None), ("2", Some(Cause::Exited(1)))] {
-        let (outcome, found) = customer.result();
+        let (outcome, found) = borrower.result();
         let line = format!("{task}\n");
         assert_eq!(outcome.end.failure, failure);
         assert_eq!(found, files(&[("stdout", "once\n"), ("files/app", &line), (&format!("files/out/{task}"), &line)]));
@@ -181,46 +181,46 @@ fn each_result_has_only_the_output_and_the_wanted_files_of_its_task() {
 #[test]
 fn plan_without_the_running_task_kills_it_and_no_task_runs_twice() {
     let worker = Worker::start("[ {#} != 1 ] || sleep 600");
-    let (mut customer, _) = worker.connect(brief(&[]));
-    customer.plan(&[1], Share::default());
-    customer.wait_for_start(1);
-    customer.plan(&[2], Share::default());
-    assert_eq!(customer.result().0.end.attempt.task, 2);
-    customer.plan(&[2, 3], Share::default());
-    assert_eq!(customer.result().0.end.attempt.task, 3);
+    let (mut borrower, _) = worker.connect(brief(&[]));
+    borrower.plan(&[1], Share::default());
+    borrower.wait_for_start(1);
+    borrower.plan(&[2], Share::default());
+    assert_eq!(borrower.result().0.end.attempt.task, 2);
+    borrower.plan(&[2, 3], Share::default());
+    assert_eq!(borrower.result().0.end.attempt.task, 3);
 }
 
 #[test]
 fn task_ends_at_its_time_limit_with_all_its_children() {
     let worker = Worker::start("sleep 600 & sleep 600");
-    let (mut customer, _) = worker.connect(Brief { time: Some(Span::millis(50)), ..brief(&[]) });
-    customer.plan(&[1], Share::default());
-    assert_eq!(customer.result().0.end.failure, Some(Cause::TimeLimit));
+    let (mut borrower, _) = worker.connect(Brief { time: Some(Span::millis(50)), ..brief(&[]) });
+    borrower.plan(&[1], Share::default());
+    assert_eq!(borrower.result().0.end.failure, Some(Cause::TimeLimit));
 }
 
 #[test]
 fn worker_runs_its_share_alone_ends_and_hands_over_the_results_after_a_restart() {
     let worker = Worker::start("echo {#}");
-    let (mut customer, _) = worker.connect(Brief { lease: Span::secs(1), ..brief(&[]) });
-    customer.plan(&[1], Share { step: 3, ranges: vec![(2, 9)] });
-    customer.result();
-    drop(customer);
+    let (mut borrower, _) = worker.connect(Brief { lease: Span::secs(1), ..brief(&[]) });
+    borrower.plan(&[1], Share { step: 3, ranges: vec![(2, 9)] });
+    borrower.result();
+    drop(borrower);
     let Worker { folder, script, thread, .. } = worker;
     thread.join().unwrap().unwrap();
 
     let worker = Worker::start_in(folder, script);
-    let (mut customer, progress) = worker.connect(brief(&[]));
+    let (mut borrower, progress) = worker.connect(brief(&[]));
     assert_eq!(progress.finished, [1, 2, 5, 8].map(Attempt::first));
-    let printed: Vec<_> = (0..4).map(|_| customer.result().1["stdout"].clone()).collect();
+    let printed: Vec<_> = (0..4).map(|_| borrower.result().1["stdout"].clone()).collect();
     assert_eq!(printed, ["1\n", "2\n", "5\n", "8\n"]);
 }
 
 #[test]
 fn large_result_is_fetched_from_any_offset_and_only_with_the_key() {
     let worker = Worker::start("head -c 300000 /dev/zero");
-    let (mut customer, _) = worker.connect(brief(&[]));
-    customer.plan(&[1], Share::default());
-    let Outcome { run: id, archive, .. } = customer.result().0;
+    let (mut borrower, _) = worker.connect(brief(&[]));
+    borrower.plan(&[1], Share::default());
+    let Outcome { run: id, archive, .. } = borrower.result().0;
     let fetch = |key, from| {
         let mut bytes = Vec::new();
         let _ = worker.call(key, Call::Fetch { id, from }).read_to_end(&mut bytes);
@@ -236,20 +236,20 @@ fn task_starts_elsewhere_from_its_checkpoint_and_its_earlier_outputs() {
     let script = "cat $TOMBOLO_CHECKPOINT/state 2>/dev/null || { mkdir out/a; echo 1 >out/a/best; echo half >$TOMBOLO_CHECKPOINT/state; sleep 600; }";
     let first = Worker::start(script);
     let second = Worker::start(script);
-    let (mut customer, _) = first.connect(brief(&["out"]));
-    customer.plan(&[4], Share::default());
+    let (mut borrower, _) = first.connect(brief(&["out"]));
+    borrower.plan(&[4], Share::default());
     let id =
-        customer.report(|report| if let Report::Checkpoint { task: 4, id, .. } = report { Some(id) } else { None });
+        borrower.report(|report| if let Report::Checkpoint { task: 4, id, .. } = report { Some(id) } else { None });
     let bytes = first.fetch(id, 0);
-    customer.plan(&[], Share::default());
-    customer.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
+    borrower.plan(&[], Share::default());
+    borrower.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
 
-    let (mut customer, _) = second.connect(brief(&["out"]));
+    let (mut borrower, _) = second.connect(brief(&["out"]));
     let mut stream = second.call(KEY, Call::Restore { task: 4, size: bytes.len() as u64 });
     stream.write_all(&bytes).unwrap();
     assert!(read::<bool>(&mut stream).unwrap());
-    customer.plan(&[4], Share::default());
-    assert_eq!(customer.result().1, files(&[("stdout", "half\n"), ("files/out/a/best", "1\n")]));
+    borrower.plan(&[4], Share::default());
+    assert_eq!(borrower.result().1, files(&[("stdout", "half\n"), ("files/out/a/best", "1\n")]));
 }
 
 #[test]
@@ -257,10 +257,10 @@ fn results_of_a_worker_that_is_gone_are_handed_over_from_its_folder() {
     let address = rear_proto::tasks::ReturnAddress { node: kernel::NodeId([1; 32]), job: Key([2; 16]) };
     let brief = Brief { return_address: Some(address), lease: Span::secs(1), ..brief(&[]) };
     let worker = Worker::start("echo {#}");
-    let (mut customer, _) = worker.connect(brief.clone());
-    customer.plan(&[1], Share::default());
-    let (finished, _) = customer.result();
-    drop(customer);
+    let (mut borrower, _) = worker.connect(brief.clone());
+    borrower.plan(&[1], Share::default());
+    let (finished, _) = borrower.result();
+    drop(borrower);
     worker.thread.join().unwrap().unwrap();
 
     let folder = worker.folder.path().join("job");
@@ -273,7 +273,7 @@ fn results_of_a_worker_that_is_gone_are_handed_over_from_its_folder() {
     assert_eq!(read::<Report>(&mut stream).unwrap(), Report::Ended(finished.clone()));
     assert!(!results.is_empty());
     write(&mut stream, &Order::Remove(vec![finished.run])).unwrap();
-    // The connection ends after the order has been carried out, because the customer says no more.
+    // The connection ends after the order has been carried out, because the borrower says no more.
     stream.read_to_end(&mut Vec::new()).unwrap();
     assert!(results.is_empty());
 }

@@ -17,7 +17,7 @@ impl Undelivered {
         serde_json::from_slice(&fs::read(folder.join(RETURN_ADDRESS_FILE)).ok()?).ok()
     }
 
-    /// Opens the results in a folder, for a customer who knows `key`.
+    /// Opens the results in a folder, for a borrower who knows `key`.
     ///
     /// # Errors
     /// If it can't write to the folder.
@@ -35,7 +35,7 @@ impl Undelivered {
         Ok(Self(Arc::new(runner::take_over(settings)?)))
     }
 
-    /// Returns a new connection, on which the customer can make one call as to a worker.
+    /// Returns a new connection, on which the borrower can make one call as to a worker.
     ///
     /// # Errors
     /// If the process has too many files or threads.
@@ -46,7 +46,7 @@ impl Undelivered {
         Ok(client)
     }
 
-    /// Returns whether the customer has stored all results.
+    /// Returns whether the borrower has stored all results.
     pub fn is_empty(&self) -> bool {
         self.0.state.lock().results.is_empty()
     }

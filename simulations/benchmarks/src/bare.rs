@@ -13,7 +13,7 @@ use transport::{Config, Event, Handle, Tunnel};
 const BUFFER: usize = 16 << 10;
 
 pub(crate) struct BareChain {
-    /// The consumer first, the provider last.
+    /// The borrower first, the provider last.
     handles: Vec<Handle>,
     arrived: Mutex<mpsc::Receiver<Tunnel>>,
 }
@@ -24,7 +24,7 @@ impl BareChain {
         let (arrive, arrived) = mpsc::channel(1);
         let arrive = Arc::new(arrive);
         let mut handles: Vec<Handle> = Vec::new();
-        // From the provider to the consumer, so that each node knows the next one.
+        // From the provider to the borrower, so that each node knows the next one.
         for at in 0..relays + 2 {
             let config = Config { listen: vec![listen.to_owned()], ..Config::new([200 + u8::try_from(at)?; 32]) };
             let (handle, mut events) = transport::start(config).await?;
@@ -56,10 +56,10 @@ impl BareChain {
         Ok(Self { handles, arrived: Mutex::new(arrived) })
     }
 
-    /// Opens a stream, and returns the consumer's end and the provider's end.
+    /// Opens a stream, and returns the borrower's end and the provider's end.
     pub(crate) async fn connect(&self) -> anyhow::Result<(Tunnel, Tunnel)> {
-        let [consumer, next, ..] = &self.handles[..] else { anyhow::bail!("a chain has two nodes") };
-        let mut stream = consumer.open(next.id()).await?;
+        let [borrower, next, ..] = &self.handles[..] else { anyhow::bail!("a chain has two nodes") };
+        let mut stream = borrower.open(next.id()).await?;
         // A stream arrives with its first byte.
         stream.write_u8(7).await?;
         stream.flush().await?;

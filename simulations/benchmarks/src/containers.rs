@@ -35,12 +35,12 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let settings =
         format!("[vfabric]\nruntimes = [\"wasm\", \"oci\"]\n[runtime]\nshared-images = [\"{IMAGE}\"]\n{offer}");
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
-    let buyer = sandbox.join("buyer", &provider, "").await?;
+    let borrower = sandbox.join("buyer", &provider, "").await?;
     let mut own = Vec::new();
     let mut bare = Vec::new();
     let mut other = Vec::new();
     for _ in 0..=RUNS {
-        own.push(run(&sandbox, &buyer, 1).await?);
+        own.push(run(&sandbox, &borrower, 1).await?);
         bare.push(docker::run(1).await?);
         if let Some(nomad) = &nomad {
             other.push(nomad.run(1).await?);
@@ -59,7 +59,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         eprintln!("left out: the comparison with Nomad needs `nomad` on the PATH");
         rows.push(used);
     }
-    let own = run(&sandbox, &buyer, MANY).await?;
+    let own = run(&sandbox, &borrower, MANY).await?;
     let bare = docker::run(MANY).await?;
     rows.push(Row::beside(format!("{MANY} containers at once, beside docker run"), own, bare, 2.0));
     if let Some(nomad) = nomad {
@@ -70,23 +70,23 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 }
 
 /// Submits an intent, and returns the time until all its replicas run and its page answers.
-async fn run(sandbox: &Sandbox, buyer: &Node, replicas: usize) -> anyhow::Result<Duration> {
+async fn run(sandbox: &Sandbox, borrower: &Node, replicas: usize) -> anyhow::Result<Duration> {
     let file = sandbox.path().join("container.yaml");
     let script = server("8080");
     fs::write(&file, format!("{INTENT}      replicas: {replicas}\n      args: [{BUSYBOX}, sh, -c, {script:?}]\n"))?;
     until_quiet().await?;
     let begun = Instant::now();
-    let submitted = buyer.json(&["submit", file.to_str().context("the path is no text")?]).await?;
+    let submitted = borrower.json(&["submit", file.to_str().context("the path is no text")?]).await?;
     let id = submitted["id"].as_str().context("the intent has an id")?;
     let url = |intent: &Value| intent["workloads"][0]["endpoints"][0]["url"].as_str().map(str::to_owned);
     let has_result =
         |value: &Value| value["phase"] == "Failed" || (value["phase"] == "Running" && url(value).is_some());
-    let intent = buyer.follow(id, has_result).await?;
+    let intent = borrower.follow(id, has_result).await?;
     ensure!(intent["phase"] == "Running", "the intent failed: {intent:#}");
     let url = url(&intent).unwrap_or_default();
     until_pages(&[url.trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned()]).await?;
     let took = begun.elapsed();
-    buyer.expect(&["delete", id, "--wait"]).await?;
+    borrower.expect(&["delete", id, "--wait"]).await?;
     Ok(took)
 }
 

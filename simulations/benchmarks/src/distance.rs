@@ -32,7 +32,7 @@ const FAR: &str = "10.99.0.2";
 const TIME: Duration = Duration::from_secs(10);
 /// Per cent of the packets that get lost in each direction, with the aim.
 const LOSSES: [(f64, f64); 2] = [(0.0, 0.8), (0.5, 0.5)];
-/// One way over the link of the downloads, and over each of the three between consumer, supernodes and provider.
+/// One way over the link of the downloads, and over each of the three between borrower, supernodes and provider.
 const DELAY: Duration = Duration::from_millis(40);
 const HOP_DELAY: Duration = Duration::from_millis(15);
 /// Number of measured intents.
@@ -72,7 +72,7 @@ pub(crate) async fn measure_inside(program: &Path) -> anyhow::Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Measures an intent in another domain from its RESERVE on, in round trips between consumer and provider.
+/// Measures an intent in another domain from its RESERVE on, in round trips between borrower and provider.
 async fn intent(program: &Path) -> anyhow::Result<Row> {
     let _link = start_link(HOP_DELAY, 0.0).await?;
     // The nodes must reach each other over the link alone.
@@ -88,7 +88,7 @@ async fn intent(program: &Path) -> anyhow::Result<Row> {
     let file = example(&world.sandbox)?;
     let mut took = Vec::new();
     for _ in 0..=INTENTS {
-        let phases = run_intent(&world.consumer, &file).await?.0["phasesMs"].take();
+        let phases = run_intent(&world.borrower, &file).await?.0["phasesMs"].take();
         let phase = |name: &str| Duration::from_millis(phases[name].as_u64().unwrap_or(0));
         took.push(phase("reserve") + phase("peer") + phase("deploy"));
     }

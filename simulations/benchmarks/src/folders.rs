@@ -98,8 +98,8 @@ pub(crate) async fn measure_packages(program: &Path) -> anyhow::Result<Vec<Row>>
 /// Compares a mount with one of ten times as many files.
 pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
     with_image(program, async |pair| {
-        let nodes = [&pair.customer, &pair.provider];
-        let before = [memory(&pair.customer)?, memory(&pair.provider)?];
+        let nodes = [&pair.borrower, &pair.provider];
+        let before = [memory(&pair.borrower)?, memory(&pair.provider)?];
         nodes.into_iter().try_for_each(reset_peak_memory)?;
         let [few] = medians(async || Ok([mounting_job(pair, &small_files(pair, FILES).await?).await?])).await?;
         let many = mounting_job(pair, &small_files(pair, 10 * FILES).await?).await?;
@@ -132,7 +132,7 @@ async fn mounting_job(pair: &Pair, folder: &Path) -> anyhow::Result<Duration> {
 
 /// Deletes all earlier folders, and returns one whose subfolder `data` has this many new files.
 async fn small_files(pair: &Pair, count: usize) -> anyhow::Result<PathBuf> {
-    pair.customer.expect(&["library", "forget", "--all"]).await?;
+    pair.borrower.expect(&["library", "forget", "--all"]).await?;
     let folder = empty_folder(pair)?;
     let mut random = io::BufReader::with_capacity(1 << 20, File::open("/dev/urandom")?);
     let mut content = [0; FILE_BYTES];

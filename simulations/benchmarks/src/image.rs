@@ -1,4 +1,4 @@
-//! The first start of a container whose large image is in its customer's library.
+//! The first start of a container whose large image is in its borrower's library.
 
 use std::{
     fs::{self, File},
@@ -34,7 +34,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 
         let begun = Instant::now();
         let job = ["job", "run", "--rm", "--image=library.internal/large:1", "--", BUSYBOX, "true"];
-        output(pair.customer.program().args(job)).await?;
+        output(pair.borrower.program().args(job)).await?;
         let own = begun.elapsed();
         Ok((Row::beside("an image of 1 GB from the library, beside docker run", own, bare, 1.0), id))
     })
@@ -52,7 +52,7 @@ async fn publish(pair: &Pair) -> anyhow::Result<String> {
     io::copy(&mut File::open("/dev/urandom")?.take(BYTES), &mut File::create(root.join("data"))?)?;
     output(Command::new("tar").arg("-C").arg(&root).arg("-cf").arg(&archive).arg(".")).await?;
     let LibraryLogin { registry, user, token, .. } =
-        serde_json::from_value(pair.customer.get("/v1/library/login").await?)?;
+        serde_json::from_value(pair.borrower.get("/v1/library/login").await?)?;
     let name = format!("{registry}/large:1");
     logged_in(pair, &["import", archive.to_str().context("the path is no text")?, &name]).await?;
     fs::remove_dir_all(root).and_then(|()| fs::remove_file(archive))?;

@@ -52,7 +52,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 /// Compares jobs with others of ten times the size.
 pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
     with_image(program, async |pair| {
-        let used = || anyhow::Ok([memory(&pair.customer)?, memory(&pair.provider)?]);
+        let used = || anyhow::Ok([memory(&pair.borrower)?, memory(&pair.provider)?]);
         let before = used()?;
         let mut growth = 0.0_f64;
         let jobs = async {
@@ -138,7 +138,7 @@ pub(crate) async fn tasks(pair: &Pair, count: usize, task: &[&str]) -> anyhow::R
 }
 
 pub(crate) async fn job(pair: &Pair, folder: &Path, options: &[&str], task: &[&str]) -> anyhow::Result<Duration> {
-    let mut command = pair.customer.program();
+    let mut command = pair.borrower.program();
     command.current_dir(folder).env("XDG_CACHE_HOME", pair.sandbox.path());
     command.args(["job", "run", "--image", IMAGE, "--at-once=2", "--wait=1m"]).args(options);
     until_quiet().await?;

@@ -91,13 +91,13 @@ pub(crate) async fn partners(program: &Path) -> anyhow::Result<Vec<Row>> {
     measure(&format!("{count} partners"), &sandbox, &mut node, &full).await
 }
 
-/// A buyer with past contracts.
+/// A borrower with past contracts.
 pub(crate) async fn contracts(program: &Path) -> anyhow::Result<Vec<Row>> {
     let count = scaled(CONTRACTS);
     let sandbox = Sandbox::new(program)?;
-    let (_provider, mut buyer) = buy_past(&sandbox, count as u64).await?;
+    let (_provider, mut borrower) = buy_past(&sandbox, count as u64).await?;
     let full = Full { table: "/v1/peers", rows: 1, counts: |peer| peer["connected"] == true };
-    measure(&format!("{count} past contracts"), &sandbox, &mut buyer, &full).await
+    measure(&format!("{count} past contracts"), &sandbox, &mut borrower, &full).await
 }
 
 /// A node that runs the components of its intents itself.

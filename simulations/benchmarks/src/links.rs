@@ -1,6 +1,6 @@
 //! A transfer between two services at different providers, beside a bare stream of the same transport.
 //!
-//! The customer's daemon is stopped during the transfer, so the speed of its connection can't matter.
+//! The borrower's daemon is stopped during the transfer, so the speed of its connection can't matter.
 
 use std::{fs, path::Path, time::Instant};
 
@@ -40,9 +40,9 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let settings = format!("[vfabric]\n{runtimes}\n[runtime]\nshared-images = [\"{IMAGE}\"]\n{offer}");
     let first = sandbox.create_domain_as("first", "alpha", "supernode", &settings).await?;
     let second = sandbox.join("second", &first, &settings).await?;
-    let mut customer = sandbox.join("customer", &first, "").await?;
+    let mut borrower = sandbox.join("customer", &first, "").await?;
 
-    let rate = transfer(&sandbox, &mut customer, [&first, &second]).await;
+    let rate = transfer(&sandbox, &mut borrower, [&first, &second]).await;
     for mut provider in [first, second] {
         provider.stop().await?;
         for id in docker(&["ps", "--all", "--quiet", &owned_by(&provider)]).await?.lines() {
@@ -53,12 +53,12 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 }
 
 /// Returns the bytes per second from `source` to `sink`.
-async fn transfer(sandbox: &Sandbox, customer: &mut Node, providers: [&Node; 2]) -> anyhow::Result<f64> {
+async fn transfer(sandbox: &Sandbox, borrower: &mut Node, providers: [&Node; 2]) -> anyhow::Result<f64> {
     let text = FILE.replace("IMAGE", IMAGE).replace("BUSYBOX", BUSYBOX).replace("BLOCKS", &BLOCKS.to_string());
     fs::write(sandbox.path().join("compose.yaml"), text)?;
     let submit = ["submit", "--name", "links", "--wait", "--timeout", "3m", "compose.yaml"];
-    output(customer.program().current_dir(sandbox.path()).args(submit)).await?;
-    customer.stop().await?;
+    output(borrower.program().current_dir(sandbox.path()).args(submit)).await?;
+    borrower.stop().await?;
 
     let mut sinks = Vec::new();
     for provider in providers {

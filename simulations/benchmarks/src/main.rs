@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `table.rs` | the results |
 //! | `world.rs` | two partner domains with real daemons |
-//! | `pair.rs` | a customer, and a provider with Docker |
+//! | `pair.rs` | a borrower, and a provider with Docker |
 //! | `services.rs` | PostgreSQL and Redis between two services, beside Docker Compose |
 //! | `links.rs` | a transfer between services at two providers |
 //! | `image.rs` | a large image from the library |

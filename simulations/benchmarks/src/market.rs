@@ -1,4 +1,4 @@
-//! One buyer and one provider: contracts per second, and a new intent while other clients read the tables.
+//! One borrower and one provider: contracts per second, and a new intent while other clients read the tables.
 
 use std::{
     path::Path,
@@ -29,44 +29,44 @@ const READERS: usize = 8;
 /// Number of intents in each case.
 const INTENTS: usize = 20;
 
-/// Creates a provider and a buyer in one domain; `of_buyer` are the buyer's settings.
-pub(crate) async fn trading(sandbox: &Sandbox, of_buyer: &str) -> anyhow::Result<(Node, Node)> {
-    // The buyer uses none of its contracts, which must cost it no pause.
+/// Creates a provider and a borrower in one domain; `of_borrower` are the borrower's settings.
+pub(crate) async fn trading(sandbox: &Sandbox, of_borrower: &str) -> anyhow::Result<(Node, Node)> {
+    // The borrower uses none of its contracts, which must cost it no pause.
     let settings = format!("[contract]\norders-per-hour = 1000000\nmax-pause = \"0s\"\n{}", offer(SLOTS));
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
-    let buyer = sandbox.join("buyer", &provider, of_buyer).await?;
-    Ok((provider, buyer))
+    let borrower = sandbox.join("buyer", &provider, of_borrower).await?;
+    Ok((provider, borrower))
 }
 
-/// Creates a provider, and a buyer with so many past contracts.
+/// Creates a provider, and a borrower with so many past contracts.
 pub(crate) async fn buy_past(sandbox: &Sandbox, contracts: u64) -> anyhow::Result<(Node, Node)> {
-    // The buyer would drop contracts that it has never used.
+    // The borrower would drop contracts that it has never used.
     let keeps = format!("[contract]\nmax-unused = {contracts}\nmax-unused-per-peer = {contracts}\n");
-    let (provider, buyer) = trading(sandbox, &keeps).await?;
+    let (provider, borrower) = trading(sandbox, &keeps).await?;
     let mut bought = 0;
     while bought < contracts {
         let begun = Instant::now();
-        bought += buy(&buyer, |count| bought + count < contracts && begun.elapsed() < ROUND).await?;
+        bought += buy(&borrower, |count| bought + count < contracts && begun.elapsed() < ROUND).await?;
     }
-    Ok((provider, buyer))
+    Ok((provider, borrower))
 }
 
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let sandbox = Sandbox::new(program)?;
-    let (provider, buyer) = trading(&sandbox, "").await?;
+    let (provider, borrower) = trading(&sandbox, "").await?;
     let begun = Instant::now();
-    let contracts = buy(&buyer, |_| begun.elapsed() < TIME).await?;
+    let contracts = buy(&borrower, |_| begun.elapsed() < TIME).await?;
     let rate = contracts as f64 / begun.elapsed().as_secs_f64();
     let slots = SLOTS.to_string();
     let is_free = |flavours: &Value| flavours[0]["available"]["pods"].as_str() == Some(&slots);
     provider.until("/v1/flavours", is_free).await.context("the provider has lost capacity")?;
 
     let file = example(&sandbox)?;
-    run_intent(&buyer, &file).await?;
-    let alone = intents(&buyer, &file).await?;
+    run_intent(&borrower, &file).await?;
+    let alone = intents(&borrower, &file).await?;
     let mut readers = JoinSet::new();
     for _ in 0..READERS {
-        let client = buyer.client().context("the buyer runs")?;
+        let client = borrower.client().context("the buyer runs")?;
         readers.spawn(async move {
             loop {
                 for table in ["/v1/contracts", "/v1/intents", "/v1/allocations"] {
@@ -75,7 +75,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             }
         });
     }
-    let busy = intents(&buyer, &file).await?;
+    let busy = intents(&borrower, &file).await?;
     readers.abort_all();
     Ok(vec![
         Row::new("contracts that one provider signs and releases", rate, "per second", Aim::AtLeast(2500.0)),
@@ -94,8 +94,8 @@ async fn intents(node: &Node, file: &str) -> anyhow::Result<Duration> {
 
 /// Buys and releases capacity with several requests at once, while `goes_on` accepts the number of contracts. Returns their
 /// number.
-async fn buy(buyer: &Node, goes_on: impl Fn(u64) -> bool + Sync) -> anyhow::Result<u64> {
-    let client = buyer.client().context("the buyer runs")?;
+async fn buy(borrower: &Node, goes_on: impl Fn(u64) -> bool + Sync) -> anyhow::Result<u64> {
+    let client = borrower.client().context("the buyer runs")?;
     let found = client.post("/v1/discover", &json!({})).await?;
     let flavour = &found["candidates"][0];
     let order = json!({

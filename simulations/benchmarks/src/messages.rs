@@ -26,11 +26,11 @@ const REQUESTS: usize = 3000;
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let mut world = World::start(program).await?;
     // The requests have its key.
-    world.consumer.stop().await?;
-    let secret = DataDir::new(world.consumer.dir()).node_secret()?;
+    world.borrower.stop().await?;
+    let secret = DataDir::new(world.borrower.dir()).node_secret()?;
     let (handle, mut events) = transport::start(transport::Config::new(*secret)).await?;
     tokio::spawn(async move { while events.next().await.is_some() {} });
-    let supernode = handle.dial(&world.consumer_supernode.addresses()[0]).await?;
+    let supernode = handle.dial(&world.borrower_supernode.addresses()[0]).await?;
     let mut number = 0u64;
     let mut medians = Vec::new();
     let mut sizes = (0, 0);

@@ -1,4 +1,4 @@
-//! A customer, and a provider that runs containers free of charge.
+//! A borrower, and a provider that runs containers free of charge.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use tombolo::sandbox::{Node, Sandbox};
 use crate::{docker::docker, world::offer};
 
 pub(crate) struct Pair {
-    pub(crate) customer: Node,
+    pub(crate) borrower: Node,
     pub(crate) provider: Node,
     pub(crate) sandbox: Sandbox,
 }
@@ -28,8 +28,8 @@ pub(crate) async fn with_pair<T>(
     let library = "[library]\nsize = \"20Gi\"\n";
     let settings = format!("{library}[vfabric]\n{runtimes}\n[runtime]\nshared-images = {images:?}\n{offer}");
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
-    let customer = sandbox.join("customer", &provider, library).await?;
-    let mut pair = Pair { customer, provider, sandbox };
+    let borrower = sandbox.join("customer", &provider, library).await?;
+    let mut pair = Pair { borrower, provider, sandbox };
     let result = measure(&pair).await;
     pair.provider.stop().await?;
     let owner = format!("--filter=label=io.tombolo.node={}", pair.provider.id());

@@ -55,10 +55,10 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
 
 async fn compare(pair: &Pair, case: &str) -> anyhow::Result<Vec<Row>> {
     let submit = ["submit", "--name", NAME, "--wait", "--timeout", "3m", "compose.yaml"];
-    output(pair.customer.program().current_dir(pair.sandbox.path()).args(submit)).await?;
+    output(pair.borrower.program().current_dir(pair.sandbox.path()).args(submit)).await?;
     output(compose(pair).args(["up", "--detach"])).await?;
     let in_both = async |service, script| {
-        let own = output(pair.customer.program().args(["exec", NAME, service, "--", "sh", "-c", script])).await?;
+        let own = output(pair.borrower.program().args(["exec", NAME, service, "--", "sh", "-c", script])).await?;
         anyhow::Ok([own, output(compose(pair).args(["exec", "-T", service, "sh", "-c", script])).await?])
     };
     in_both("pgbench", FILL).await?;

@@ -27,12 +27,12 @@ const IDLE: Duration = Duration::from_secs(30);
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let contracts = std::env::var("TOMBOLO_CONTRACTS").ok().and_then(|text| text.parse().ok()).unwrap_or(CONTRACTS);
     let sandbox = Sandbox::new(program)?;
-    let (_provider, mut buyer) = trading(&sandbox, "").await?;
-    let (start, memory) = restart(&mut buyer).await?;
-    let idle = processor_share(&buyer, IDLE).await?;
+    let (_provider, mut borrower) = trading(&sandbox, "").await?;
+    let (start, memory) = restart(&mut borrower).await?;
+    let idle = processor_share(&borrower, IDLE).await?;
     let sandbox = Sandbox::new(program)?;
-    let (_provider, mut buyer) = buy_past(&sandbox, contracts).await?;
-    let (long_start, long_memory) = restart(&mut buyer).await?;
+    let (_provider, mut borrower) = buy_past(&sandbox, contracts).await?;
+    let (long_start, long_memory) = restart(&mut borrower).await?;
     let ms = |took: Duration| took.as_secs_f64() * 1e3;
     Ok(vec![
         Row::new("start of a daemon until it is ready, median", ms(start), "ms", Aim::AtMost(40.0)),

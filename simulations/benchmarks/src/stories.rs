@@ -31,7 +31,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let mut contracts = Vec::new();
     let mut totals = Vec::new();
     for run in 0..=RUNS {
-        let (intent, _) = run_intent(&world.consumer, &file).await?;
+        let (intent, _) = run_intent(&world.borrower, &file).await?;
         let phase = |name: &str| Duration::from_millis(intent["phasesMs"][name].as_u64().unwrap_or(0));
         // The provider compiles the component in the first run.
         if run > 0 {

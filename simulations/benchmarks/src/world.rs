@@ -1,4 +1,4 @@
-//! Two partner domains with real daemons: a consumer and its supernode, and a provider and its supernode.
+//! Two partner domains with real daemons: a borrower and its supernode, and a provider and its supernode.
 
 use std::{fs, path::Path, time::Instant};
 
@@ -32,8 +32,8 @@ const INTENT: &str = include_str!("../../../examples/hello.yaml");
 /// The nodes; all of them end with this value.
 pub(crate) struct World {
     pub(crate) sandbox: Sandbox,
-    pub(crate) consumer: Node,
-    pub(crate) consumer_supernode: Node,
+    pub(crate) borrower: Node,
+    pub(crate) borrower_supernode: Node,
     _provider_supernode: Node,
     _provider: Node,
 }
@@ -46,18 +46,18 @@ impl World {
     /// Starts the nodes with further settings, which depend on a number that is different for each.
     pub(crate) async fn start_with(program: &Path, of: impl Fn(u16) -> String) -> anyhow::Result<Self> {
         let sandbox = Sandbox::new(program)?;
-        let consumer_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", &of(0)).await?;
+        let borrower_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", &of(0)).await?;
         let provider_supernode = sandbox.create_domain_as("sp", "beta", "supernode", &(of(1) + EXPOSE)).await?;
         let provider = sandbox.join_as("p", &provider_supernode, "node", &(of(2) + &offer(40))).await?;
-        // With this maximum age, the consumer sends a query each time, even if it knows an offer already.
+        // With this maximum age, the borrower sends a query each time, even if it knows an offer already.
         let asks_always = of(3) + "[rear]\nmax-age = \"1ms\"\n";
-        let consumer = sandbox.join_as("c", &consumer_supernode, "node", &asks_always).await?;
-        sandbox.make_partners(&consumer_supernode, &provider_supernode, "beta", "alpha").await?;
-        for node in [&consumer, &provider] {
+        let borrower = sandbox.join_as("c", &borrower_supernode, "node", &asks_always).await?;
+        sandbox.make_partners(&borrower_supernode, &provider_supernode, "beta", "alpha").await?;
+        for node in [&borrower, &provider] {
             node.until("/v1/partners", has_rows).await?;
         }
         provider_supernode.until("/v1/candidates", has_rows).await?;
-        Ok(Self { sandbox, consumer, consumer_supernode, _provider_supernode: provider_supernode, _provider: provider })
+        Ok(Self { sandbox, borrower, borrower_supernode, _provider_supernode: provider_supernode, _provider: provider })
     }
 }
 

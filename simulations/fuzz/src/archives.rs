@@ -1,4 +1,4 @@
-//! Tar archives from providers, customers and image files.
+//! Tar archives from providers, borrowers and image files.
 
 use std::{
     io::{self, Read as _},
@@ -31,7 +31,7 @@ pub(crate) fn entries(bytes: &[u8]) {
         let target = match entry.kind {
             Kind::Outside => return Ok::<_, Unreadable>(()),
             Kind::Symlink(target) => {
-                archive::link_target(&entry.path, &target).map(|_| entry.path.join("..").join(target))
+                archive::symlink_target(&entry.path, &target).map(|_| entry.path.join("..").join(target))
             }
             Kind::HardLink(target) => Some(target),
             Kind::File | Kind::Folder | Kind::Special => None,

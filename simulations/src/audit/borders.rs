@@ -53,11 +53,12 @@ impl Borders {
         let interconnect = managers.federation.interconnect();
         let now = world.now();
         let mut open = BTreeSet::new();
-        for (partner, link) in interconnect.links() {
+        for (partner, relationship) in interconnect.relationships() {
             let viewer =
                 (0..world.count()).find(|node| world.domain_key(*node) == *partner).map(|node| world.domain(node));
-            let (Some(viewer), Some(theirs)) = (viewer, link.theirs()) else { continue };
-            let is_open = |id: &ZoneId| theirs.wants.contains_key(id) && link.statement().shares.contains_key(id);
+            let (Some(viewer), Some(theirs)) = (viewer, relationship.theirs()) else { continue };
+            let is_open =
+                |id: &ZoneId| theirs.wants.contains_key(id) && relationship.statement().shares.contains_key(id);
             for (_, zone) in interconnect.zones().filter(|(id, _)| theirs.registers.is_some() && is_open(id)) {
                 let Nodes::Listed(nodes) = &zone.nodes else { continue };
                 open.extend(nodes.iter().filter_map(|node| world.index(node)).map(|owner| (node, viewer, owner)));

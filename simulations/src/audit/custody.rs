@@ -23,7 +23,7 @@ use crate::{plan::NodeNo, world::World};
 /// A node counts the time of kept data in steps, of which it may count one that has just begun.
 const SLACK: Span = Span::secs(2);
 
-/// The number of sweeps after which a customer must know that its database doesn't run where its data is.
+/// The number of sweeps after which a borrower must know that its database doesn't run where its data is.
 const EMPTY_SWEEPS: u32 = 30;
 
 /// The data of the world.
@@ -32,13 +32,13 @@ pub(super) struct Custody {
     owners: Owners,
     /// The allocation of each pending request for a peering.
     peerings: BTreeMap<(NodeNo, Ticket), AllocationId>,
-    /// The latest terms that providers have sent their customers.
+    /// The latest terms that providers have sent their borrowers.
     told: BTreeMap<(NodeNo, AllocationId), Terms>,
     /// The allocations whose data an administrator has deleted.
     released: BTreeSet<(NodeNo, AllocationId)>,
-    /// For each database whose customer has seen it run: the node with its volume, and the volume's number.
+    /// For each database whose borrower has seen it run: the node with its volume, and the volume's number.
     written: BTreeMap<String, (NodeNo, u64)>,
-    /// Databases that run for their customers: how often the customer has started, and for how many sweeps it has seen that.
+    /// Databases that run for their borrowers: how often the borrower has started, and for how many sweeps it has seen that.
     seen: BTreeMap<String, (u32, u32)>,
     /// When each volume was used last.
     used: BTreeMap<(NodeNo, Instance), Time>,
@@ -131,7 +131,7 @@ impl Custody {
         })
     }
 
-    /// Checks the databases that run for their customers: none has only a copy without its data.
+    /// Checks the databases that run for their borrowers: none has only a copy without its data.
     ///
     /// Another provider that was suspended may start such a copy after it has woken up, and ends it as soon as it is in contact.
     pub(super) fn sweep(&mut self, world: &World) -> Checked {
@@ -147,8 +147,8 @@ impl Custody {
             }
         }
         let mut seen = BTreeMap::new();
-        for customer in (0..world.count()).filter(|node| !world.is_asleep(*node)) {
-            let Some(managers) = world.managers(customer) else { continue };
+        for borrower in (0..world.count()).filter(|node| !world.is_asleep(*node)) {
+            let Some(managers) = world.managers(borrower) else { continue };
             // The volume of a slot goes with the slot.
             let intents = managers.orchestrator.ids().filter(|id| managers.orchestrator.tasks(id).is_none());
             for workload in intents.flat_map(|id| managers.orchestrator.workloads(&id)) {
@@ -158,7 +158,7 @@ impl Custody {
                 if self.owners.of(&workload.name).any(|owner| owner.has_deleted_data || owner.kind == Kind::OfCluster) {
                     continue;
                 }
-                let starts = world.starts(customer);
+                let starts = world.starts(borrower);
                 let sweeps = match self.seen.get(&workload.name) {
                     Some((before, sweeps)) if *before == starts => sweeps + 1,
                     _ => 1,
@@ -174,10 +174,10 @@ impl Custody {
                             workload.name,
                             world.name(*at)
                         );
-                        return failed("data", customer, detail);
+                        return failed("data", borrower, detail);
                     }
-                    // The customer may not have stored it yet. Of several volumes, one can belong to a provider that has fallen
-                    // silent before the customer saw the database run there, and it may be the only one in use.
+                    // The borrower may not have stored it yet. Of several volumes, one can belong to a provider that has fallen
+                    // silent before the borrower saw the database run there, and it may be the only one in use.
                     None if sweeps > 1 && self.count_volumes(world, &workload.name) == 1 => {
                         self.written.insert(workload.name, volumes[0]);
                     }

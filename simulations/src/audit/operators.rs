@@ -1,5 +1,5 @@
 //! Checks the agreements of operators: no partner exceeds its quota for a zone, and when all is quiet both sides of
-//! each partner link have the same terms.
+//! each relationship have the same terms.
 
 use std::collections::BTreeSet;
 
@@ -53,7 +53,7 @@ impl Operators {
         Ok(())
     }
 
-    /// Returns the supernode that manages a domain's partner links; `None` if it is down or has lost its disk.
+    /// Returns the supernode that manages a domain's relationships; `None` if it is down or has lost its disk.
     fn managing_node(&self, world: &World, domain: DomainNo) -> Option<NodeNo> {
         let node = world.issuer(domain)?;
         let is_one = world.plan().nodes[node as usize].role == Role::Supernode && !self.lost_disks.contains(&node);
@@ -63,11 +63,12 @@ impl Operators {
 
 /// Checks that one side has received the other's latest statement.
 fn check_received(world: &World, receiver: NodeNo, sender: NodeNo) -> Checked {
-    let link = |node: NodeNo, of: NodeNo| {
+    let relationship = |node: NodeNo, of: NodeNo| {
         let managers = world.managers(node)?;
-        Some((managers, managers.federation.interconnect().link(&world.domain_key(of))?))
+        Some((managers, managers.federation.interconnect().relationship(&world.domain_key(of))?))
     };
-    let (Some((managers, ours)), Some((_, theirs))) = (link(receiver, sender), link(sender, receiver)) else {
+    let (Some((managers, ours)), Some((_, theirs))) = (relationship(receiver, sender), relationship(sender, receiver))
+    else {
         let detail = format!("no partner link to {}, although the domains are partners", world.name(sender));
         return failed("borders", receiver, detail);
     };

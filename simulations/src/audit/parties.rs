@@ -53,7 +53,7 @@ pub(super) struct Parties {
 enum OneSided {
     /// The contract is live.
     Lives,
-    /// The buyer's allocation is active.
+    /// The borrower's allocation is active.
     Active,
 }
 
@@ -66,7 +66,7 @@ impl Parties {
             let contract = world.managers(node).and_then(|managers| managers.contract.contract(id));
             contract.is_some_and(|contract| contract.state.is_live())
         };
-        // Nor was it ever agreed, unless its buyer has received it all the same.
+        // Nor was it ever agreed, unless its borrower has received it all the same.
         let has = |at: NodeNo, id: &ContractId| {
             world.managers(at).is_some_and(|managers| managers.contract.contract(id).is_some())
         };
@@ -264,7 +264,7 @@ impl Parties {
                 return failed("leftover", node, detail);
             }
             let lease = lease.max(own.as_ref().and_then(|own| own.away).unwrap_or_default());
-            // A restarted provider waits a lease before it is active again, and its buyer needs up to another lease to
+            // A restarted provider waits a lease before it is active again, and its borrower needs up to another lease to
             // learn of it.
             let most = if kind == OneSided::Lives { lease.plus(lease.divided(3)) } else { lease.times(2) }.plus(SLACK);
             // Only the time in which a node runs counts.

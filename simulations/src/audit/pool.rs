@@ -62,7 +62,7 @@ impl PoolChecks {
         let interconnect = managers.federation.interconnect();
         for other in pool.labs.iter().map(|lab| lab.node) {
             let is_new = !self.partners.contains(&(node, other))
-                && interconnect.link(&world.domain_key(other)).is_some()
+                && interconnect.relationship(&world.domain_key(other)).is_some()
                 && world.has_as_partner(node, other);
             if !is_new {
                 continue;
@@ -201,17 +201,19 @@ pub(super) fn check_quiet(world: &World) -> Checked {
             return failed("pool", node, detail);
         }
     }
-    for (node, lender) in pool.labs.iter().flat_map(|one| pool.labs.iter().map(|other| (one.node, other))) {
-        let Some(managers) = world.managers(node).filter(|_| node != lender.node) else { continue };
-        let name = world.name(lender.node);
-        let are_members = members.contains(&node) && members.contains(&lender.node);
-        if are_members && !world.has_as_partner(node, lender.node) {
+    for (node, provider) in pool.labs.iter().flat_map(|one| pool.labs.iter().map(|other| (one.node, other))) {
+        let Some(managers) = world.managers(node).filter(|_| node != provider.node) else { continue };
+        let name = world.name(provider.node);
+        let are_members = members.contains(&node) && members.contains(&provider.node);
+        if are_members && !world.has_as_partner(node, provider.node) {
             return failed("pool", node, format!("{name} is in the same pool, but has not become a partner"));
         }
-        let link = managers.federation.interconnect().link(&world.domain_key(lender.node));
-        let offered = link.iter().flat_map(|link| link.offered().filter(|(zone, _)| link.granted(zone).is_some()));
+        let relationship = managers.federation.interconnect().relationship(&world.domain_key(provider.node));
+        let offered = relationship
+            .iter()
+            .flat_map(|relationship| relationship.offered().filter(|(zone, _)| relationship.granted(zone).is_some()));
         let usable: BTreeSet<_> = offered.map(|(zone, _)| zone).collect();
-        let lent: BTreeSet<_> = lender.lent.iter().filter(|_| are_members).collect();
+        let lent: BTreeSet<_> = provider.lent.iter().filter(|_| are_members).collect();
         if usable != lent {
             return failed(
                 "pool",

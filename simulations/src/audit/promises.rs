@@ -144,7 +144,7 @@ impl Promises {
             if before.is_none() {
                 self.unsent.insert((node, now));
             }
-            // A customer can always come back to its data, if only to delete it.
+            // A borrower can always come back to its data, if only to delete it.
             if before.is_none() && world.is_full(node) && !returns {
                 return failed(
                     "full disk",

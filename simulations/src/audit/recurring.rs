@@ -70,12 +70,15 @@ impl Schedules {
 pub(super) fn check_quiet(world: &World) -> Checked {
     for node in 0..world.count() {
         let Some(managers) = world.managers(node) else { continue };
-        for (_, link) in managers.federation.interconnect().links() {
-            if link.web().is_some() && link.has_begun() && world.received_by_http(node) != Some(link.statement()) {
+        for (_, relationship) in managers.federation.interconnect().relationships() {
+            if relationship.web().is_some()
+                && relationship.has_begun()
+                && world.received_by_http(node) != Some(relationship.statement())
+            {
                 return failed(
                     "borders",
                     node,
-                    format!("partner {} has not received this node's latest partnership state", link.name()),
+                    format!("partner {} has not received this node's latest partnership state", relationship.name()),
                 );
             }
         }

@@ -15,7 +15,7 @@ pub(super) struct NodeAccount {
     pub(super) sold: i64,
     /// Capacity that this node uses in other domains, for itself or for other nodes of its domain.
     pub(super) bought: i64,
-    /// The number of contracts as a consumer.
+    /// The number of contracts as a borrower.
     pub(super) contracts: i64,
 }
 

@@ -31,7 +31,7 @@ term = "1m"
 lives = "10s..30s"
 "#;
 
-/// A consumer that crashes, and loses its memory of deleted intents.
+/// A borrower that crashes, and loses its memory of deleted intents.
 const CRASH: &str = r#"[[faults]]
 kind = "crash"
 who = "poor"

@@ -46,14 +46,14 @@ pub(super) fn draw(scenario: &Scenario, mut rng: Rng, whole: &FullPlan) -> Vec<A
 
 /// Draws the intents of one load: a Poisson process by thinning (Lewis and Shedler, 1979).
 fn stream(scenario: &Scenario, load: &Load, mut rng: Rng, whole: &FullPlan, arrivals: &mut Vec<Arrival>) {
-    let is_consumer = |node: &super::full_plan::FullPlanNode| {
+    let is_borrower = |node: &super::full_plan::FullPlanNode| {
         let domain = &whole.domains[node.domain];
         node.role == Role::Node && load.from.as_ref().is_none_or(|from| scenario.is_named(domain, from))
     };
-    let at = (0..).zip(&whole.nodes).filter(|(_, node)| is_consumer(node));
-    let consumers: Vec<NodeNo> = at.map(|(at, _)| at).collect();
+    let at = (0..).zip(&whole.nodes).filter(|(_, node)| is_borrower(node));
+    let borrowers: Vec<NodeNo> = at.map(|(at, _)| at).collect();
     let most = load.per_second * load.pattern.most();
-    if consumers.is_empty() || most <= 0.0 {
+    if borrowers.is_empty() || most <= 0.0 {
         return;
     }
     let end = scenario.length.0 as f64;
@@ -70,7 +70,7 @@ fn stream(scenario: &Scenario, load: &Load, mut rng: Rng, whole: &FullPlan, arri
             continue;
         }
         let mut arrival_rng = rng.fork();
-        let node = load.pattern.consumer(&mut arrival_rng, &consumers);
+        let node = load.pattern.borrower(&mut arrival_rng, &borrowers);
         arrivals.push(Arrival {
             number: 0,
             at: Span::millis(at as u64),
@@ -148,8 +148,8 @@ impl Pattern {
     }
 
     /// Draws the node to which an intent is submitted.
-    fn consumer(&self, rng: &mut Rng, consumers: &[NodeNo]) -> NodeNo {
-        let all = consumers.len() as u64;
+    fn borrower(&self, rng: &mut Rng, borrowers: &[NodeNo]) -> NodeNo {
+        let all = borrowers.len() as u64;
         let index = match *self {
             Self::Hotspot { share } if unit(rng) < share => {
                 // The first of each hundred nodes, so that worlds with fewer nodes have a hotspot too.
@@ -159,7 +159,7 @@ impl Pattern {
                 rng.below(all)
             }
         };
-        usize::try_from(index).ok().and_then(|at| consumers.get(at)).copied().unwrap_or(0)
+        usize::try_from(index).ok().and_then(|at| borrowers.get(at)).copied().unwrap_or(0)
     }
 }
 

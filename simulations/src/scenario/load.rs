@@ -15,7 +15,7 @@ pub struct Load {
     /// The change of the rate over time.
     #[serde(default)]
     pub pattern: Pattern,
-    /// The domain of the consumers, by name; any domain if absent. A name stands for all copies of the domain.
+    /// The domain of the borrowers, by name; any domain if absent. A name stands for all copies of the domain.
     #[serde(default)]
     pub from: Option<String>,
     /// Where the intents may run.
@@ -24,7 +24,7 @@ pub struct Load {
     /// The program of the intents.
     #[serde(default)]
     pub program: Program,
-    /// How long they go on without contact between their customer and their provider.
+    /// How long they go on without contact between their borrower and their provider.
     #[serde(default)]
     pub away: Span,
     /// Processors for each replica.
@@ -154,7 +154,7 @@ pub enum Placement {
     /// Anywhere.
     #[default]
     Anywhere,
-    /// In the consumer's own domain.
+    /// In the borrower's own domain.
     Home,
     /// In any other domain.
     Abroad,

@@ -1,4 +1,4 @@
-//! What the administrators of providers do about their customers' data: they restore backups, and in the end delete what would
+//! What the administrators of providers do about their borrowers' data: they restore backups, and in the end delete what would
 //! stay forever.
 
 use agent::Command;

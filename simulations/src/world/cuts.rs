@@ -63,7 +63,7 @@ impl World {
         let mut across = Vec::new();
         for &node in nodes {
             let peers = self.node(node).running.peers.iter().filter(|(of, _)| cut.separates(node, **of));
-            across.extend(peers.map(|(of, link)| (node, *of, link.conn)));
+            across.extend(peers.map(|(of, connection)| (node, *of, connection.conn)));
         }
         self.cuts.push(cut);
         for (node, of, conn) in across {

@@ -157,8 +157,8 @@ impl World {
         let to = message.to;
         let conn = message.conn;
         // Messages over a closed connection are lost.
-        let link = self.node(to).running.peers.get(&from);
-        let is_open = self.node(to).agent.is_some() && link.is_some_and(|link| link.conn == conn);
+        let connection = self.node(to).running.peers.get(&from);
+        let is_open = self.node(to).agent.is_some() && connection.is_some_and(|connection| connection.conn == conn);
         if !is_open || self.is_cut(from, to) {
             return self.hold_or_drop(message);
         }
@@ -235,7 +235,7 @@ impl World {
 
     /// Sends a response back through a channel.
     pub(super) fn send_channel_response(&mut self, at: NodeNo, back: ReturnPath, body: Body<FabricResponseMessage>) {
-        let Some(conn) = self.node(at).running.peers.get(&back.from).map(|link| link.conn) else { return };
+        let Some(conn) = self.node(at).running.peers.get(&back.from).map(|connection| connection.conn) else { return };
         let kind = MessageKind::ChannelResponse(body, back.path);
         self.post_in_channel(Span::ZERO, Message { from: at, to: back.from, conn, waiter: back.waiter, kind });
     }

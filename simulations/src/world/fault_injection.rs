@@ -88,7 +88,7 @@ impl World {
                 schedule_end(self, lasts);
             }
             FaultAct::Remove { node } => self.remove(node, 1),
-            FaultAct::Deal { node, drawn } if self.lenders.contains(self.plan.domain_of(node)) => {
+            FaultAct::Deal { node, drawn } if self.providers.contains(self.plan.domain_of(node)) => {
                 self.act_on_loans(node, drawn)
             }
             FaultAct::Deal { node, drawn } => self.act_on_zones(node, drawn),

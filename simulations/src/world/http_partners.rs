@@ -26,7 +26,8 @@ impl World {
         let own = self.domain_key(node);
         let Digest(key) = Digest::derive("http partner", &[own.as_bytes()]);
         let domain = DomainKey(key);
-        if self.managers(node).is_none_or(|managers| managers.federation.interconnect().link(&domain).is_some()) {
+        if self.managers(node).is_none_or(|managers| managers.federation.interconnect().relationship(&domain).is_some())
+        {
             return;
         }
         let (Ok(id), Ok(country)) = (own.to_string().parse(), "IT".parse()) else { return };

@@ -168,7 +168,7 @@ impl World {
 
     /// Returns whether two nodes can exchange messages over a connection that both know.
     pub fn are_in_touch(&self, a: NodeNo, b: NodeNo) -> bool {
-        let conn = |at: NodeNo, of: NodeNo| self.node(at).running.peers.get(&of).map(|link| link.conn);
+        let conn = |at: NodeNo, of: NodeNo| self.node(at).running.peers.get(&of).map(|connection| connection.conn);
         conn(a, b).is_some() && conn(a, b) == conn(b, a) && !self.is_cut(a, b)
     }
 

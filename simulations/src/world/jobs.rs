@@ -5,7 +5,7 @@
 //!    ▲                    │   ▲                                 │
 //!    └── report ◄─ journal ◄┘ └────── progress, results ────────┘
 //! ```
-//! `jobs/executor.rs` is the customer's part, `jobs/processes.rs` the provider's, and `jobs/connections.rs` the way between them.
+//! `jobs/executor.rs` is the borrower's part, `jobs/processes.rs` the provider's, and `jobs/connections.rs` the way between them.
 //! `jobs/worker.rs` has the rules of a worker, and `jobs/checkpoints.rs` the progress of replayed jobs.
 
 mod checkpoints;
@@ -35,7 +35,7 @@ pub(super) struct Jobs {
     last_number: u64,
     slots: BTreeMap<(NodeNo, RequestId), Served>,
     reports: BTreeMap<(NodeNo, IntentId), Reports>,
-    /// The ends that customers have stored. They survive crashes.
+    /// The ends that borrowers have stored. They survive crashes.
     journals: BTreeMap<(NodeNo, IntentId), Vec<TaskEnd>>,
     connections: BTreeMap<u64, Connection>,
     processes: BTreeMap<u64, Process>,
@@ -79,7 +79,7 @@ enum Step {
     Disconnected { slot: (NodeNo, RequestId), connection: u64 },
     /// A worker notices it.
     Alone { process: u64, connection: u64 },
-    /// A worker without a task and without its customer looks at the time.
+    /// A worker without a task and without its borrower looks at the time.
     Idle { process: u64 },
     /// The time of a task is over.
     Exit { process: u64, run: u64 },

@@ -18,14 +18,14 @@ impl World {
     /// Lends a random machine to a random partner. If that has it already, the loan ends one time in three.
     pub(super) fn act_on_loans(&mut self, node: NodeNo, drawn: u64) {
         let mut rng = Rng::from_number(drawn);
-        let lender = self.domain(node);
+        let provider = self.domain(node);
         let pairs = self.plan.partners.iter().flat_map(|&(one, other)| [(one, other), (other, one)]);
-        let partners = pairs.filter(|(one, _)| *one == lender).map(|(_, other)| other);
+        let partners = pairs.filter(|(one, _)| *one == provider).map(|(_, other)| other);
         let Some(borrower) = pick(partners.collect(), &mut rng) else { return };
-        let Some(machine) = pick(self.machines(lender).map(|node| self.id(node)).collect(), &mut rng) else { return };
+        let Some(machine) = pick(self.machines(provider).map(|node| self.id(node)).collect(), &mut rng) else { return };
         let Ok(zone) = federation::loan_zone(&machine).parse() else { return };
         let (Some(managers), Some(accepter)) = (self.managers(node), self.issuer(borrower)) else { return };
-        let [from, to] = [lender, borrower].map(|domain| self.plan.domains[domain as usize].name.clone());
+        let [from, to] = [provider, borrower].map(|domain| self.plan.domains[domain as usize].name.clone());
         if !managers.federation.loans(&zone).iter().any(|loan| loan.borrower == to && loan.has_joined) {
             let zone = zone_of(zone, [machine].into());
             let lend = OperatorCommand::Lend {

@@ -9,7 +9,7 @@ use rear_proto::{Row, data::PodOptions};
 use vfabric::{Deployment, messages::Instance};
 
 use super::{
-    links::Link,
+    connections::Connection,
     message::{ReturnPath, Waiter},
     retries::PendingStep,
     rows::{Rows, SharedRows},
@@ -68,7 +68,7 @@ pub(crate) struct Sleep {
 #[derive(Debug, Default)]
 pub(crate) struct RunState {
     /// Its connections.
-    pub(crate) peers: BTreeMap<NodeNo, Link>,
+    pub(crate) peers: BTreeMap<NodeNo, Connection>,
     /// Peers to which it wants to stay connected, and whether it is dialling them.
     pub(crate) wanted: BTreeMap<NodeNo, bool>,
     /// Peers that it is dialling: the connection's number, and when it opens.

@@ -8,7 +8,7 @@ use agent::Command;
 use federation::{
     commands::{FederationAction, OperatorCommand},
     governance::State,
-    interconnect::{Interconnect, PartnerLink},
+    interconnect::{Interconnect, Relationship},
 };
 use kernel::{Digest, DomainKey, NodeId, Quantity, Resources, Rng, Span};
 use rear_proto::{
@@ -33,8 +33,8 @@ impl World {
         let interconnect = managers.federation.interconnect();
         let mut additions = self.zones_to_make(node, interconnect, &mut rng);
         let mut removals = Vec::new();
-        for (_, link) in interconnect.links() {
-            add_commands(interconnect, link, &mut rng, &mut additions, &mut removals);
+        for (_, relationship) in interconnect.relationships() {
+            add_commands(interconnect, relationship, &mut rng, &mut additions, &mut removals);
         }
         let commands =
             if removals.is_empty() || rng.below(4) > 0 && !additions.is_empty() { additions } else { removals };
@@ -163,32 +163,32 @@ fn vote_of(proposal: &Digest, purpose: &Change, me: &DomainKey) -> Option<bool> 
 /// Adds the possible commands about one partner.
 fn add_commands(
     interconnect: &Interconnect,
-    link: &PartnerLink,
+    relationship: &Relationship,
     rng: &mut Rng,
     additions: &mut Vec<OperatorCommand>,
     removals: &mut Vec<OperatorCommand>,
 ) {
-    let partner = || link.name().to_owned();
+    let partner = || relationship.name().to_owned();
     for (zone, _) in interconnect.zones() {
         // Sharing a shared zone again changes its quota.
         additions.push(OperatorCommand::Share { zone: zone.clone(), partner: partner(), quota: Some(quota(rng)) });
-        if link.shared().any(|shared| shared == zone) {
+        if relationship.shared().any(|shared| shared == zone) {
             removals.push(OperatorCommand::Unshare { zone: zone.clone(), partner: partner() });
         } else {
             removals.push(OperatorCommand::DeleteZone(zone.clone()));
         }
     }
-    for (zone, _) in link.offered() {
-        if link.statement().wants.contains_key(zone) {
+    for (zone, _) in relationship.offered() {
+        if relationship.statement().wants.contains_key(zone) {
             removals.push(OperatorCommand::DeregisterZone { zone: zone.clone(), partner: partner() });
         } else {
             // Added three times, as shared zones would seldom be used otherwise.
             additions.extend((0..3).map(|_| OperatorCommand::RegisterZone { zone: zone.clone(), partner: partner() }));
         }
     }
-    if link.statement().registers.is_none() {
+    if relationship.statement().registers.is_none() {
         additions.push(OperatorCommand::Register(partner()));
-    } else if link.statement().wants.is_empty() {
+    } else if relationship.statement().wants.is_empty() {
         removals.push(OperatorCommand::Deregister(partner()));
     }
 }

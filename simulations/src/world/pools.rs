@@ -265,7 +265,7 @@ impl World {
 
     fn lend_next_machine(&mut self, lab: DomainNo, id: FederationId) -> Option<()> {
         let state = self.pool()?.lab(lab);
-        let node = Some(state.node).filter(|node| self.lenders.contains(self.plan.domain_of(*node)))?;
+        let node = Some(state.node).filter(|node| self.providers.contains(self.plan.domain_of(*node)))?;
         let (machine, zone) = self
             .machines(lab)
             .find_map(|machine| Some((machine, self.loan_zone(machine).filter(|zone| !state.lent.contains(zone))?)))?;

@@ -28,7 +28,7 @@ pub(crate) enum PendingStep {
     Removed { node: NodeNo, tries: u32 },
     /// The removal of a node by a test, which does not retry.
     RemovedByTest { node: NodeNo },
-    /// The end of a loan, at the lender's supernode.
+    /// The end of a loan, at the provider's supernode.
     LoanEnded { node: NodeNo },
     /// A command for a domain in a pool.
     Pool { lab: DomainNo, step: PoolStep },

@@ -20,7 +20,7 @@ const JOB_TIME: (Span, Span) = (Span::secs(5), Span::secs(100));
 const START_TIME: Span = Span::millis(30);
 /// The longest time until a stopped workload is gone.
 const STOP_TIME: Span = Span::millis(8);
-/// The longest time to list the volumes after a start: long enough for a customer to be back first.
+/// The longest time to list the volumes after a start: long enough for a borrower to be back first.
 const LIST_TIME: Span = Span::secs(3);
 /// The back-off that a pod without its volume reports. A lost volume never comes back, so it looks again only with new options.
 const BACK_OFF: Span = Span::secs(10);

@@ -17,8 +17,8 @@ fn stories() -> [(PlanBuilder, &'static [&'static str]); 4] {
     ]
 }
 
-/// Returns the name of a story's consumer.
-fn consumer(plan: &PlanBuilder) -> &'static str {
+/// Returns the name of a story's borrower.
+fn borrower(plan: &PlanBuilder) -> &'static str {
     if plan.has("alpha/C0") { "alpha/C0" } else { "alpha/C1" }
 }
 
@@ -76,7 +76,7 @@ fn crash(plan: &PlanBuilder, node: &str, first_seed: u64) {
         let plan = plan
             .clone()
             .with_fault(at, |by_name| FaultAct::Crash { node: by_name(node), back_after: Span::secs(2) })
-            .with_intent(consumer(plan), 30_000, 10_000)
+            .with_intent(borrower(plan), 30_000, 10_000)
             .with_length(45);
         let report = plan.run_checked(seed);
         let last = report.intents.last().unwrap();
@@ -94,7 +94,7 @@ fn workloads_of_a_restarted_node_run_again_within_their_lifetime() {
                 .clone()
                 .with_lifetime(28)
                 .with_fault(4_000, |by_name| FaultAct::Bounce { node: by_name(node) })
-                .with_intent(consumer(&plan), 32_000, 10_000)
+                .with_intent(borrower(&plan), 32_000, 10_000)
                 .with_length(45);
             let report = plan.run_checked(seed);
             report.intents.iter().for_each(|intent| ran(intent, seed));

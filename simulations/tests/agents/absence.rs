@@ -48,7 +48,7 @@ fn work_goes_on_while_any_node_sleeps_for_a_night() {
 }
 
 #[test]
-fn a_customer_that_starts_without_a_network_keeps_its_contract() {
+fn a_borrower_that_starts_without_a_network_keeps_its_contract() {
     let (mut world, contract) = running();
     let offline = Span::secs(600);
     world.cut(C, SC, offline);

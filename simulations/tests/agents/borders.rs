@@ -70,7 +70,7 @@ fn supernode_sells_its_own_capacity_by_story_2() {
 }
 
 #[test]
-fn supernode_refers_consumers_to_reachable_nodes() {
+fn supernode_refers_borrowers_to_reachable_nodes() {
     let mut world = domain(2, vec![supernode(), node(), node().offering(small_offer())]);
     let view = run(&mut world, 1, 1);
     check_steps(&world, 2, &view);

@@ -18,7 +18,7 @@ const DAY: u64 = 86_400_000;
 const OFF: Span = Span(5 * DAY);
 const ALL: [NodeNo; 3] = [0, 1, 2];
 
-/// Creates a provider with capacity for three replicas, and two consumers.
+/// Creates a provider with capacity for three replicas, and two borrowers.
 fn world(seed: u64) -> World {
     let mut world =
         World::new(seed, Faults::default(), vec![vec![offer(resources("1500m", "192Mi"))], vec![], vec![]], &fast());

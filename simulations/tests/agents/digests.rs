@@ -29,7 +29,7 @@ fn of_driver(driver: &str) -> Offer {
     offer
 }
 
-/// Creates a consumer's domain with five partners: two can run its intents, one has another runtime, one is too small,
+/// Creates a borrower's domain with five partners: two can run its intents, one has another runtime, one is too small,
 /// and one has no offers.
 fn world(seed: u64, digests: bool) -> World {
     let mut dear = offer(resources("1", "128Mi"));

@@ -14,7 +14,7 @@ use crate::agents::world::{
 
 const TERM: Span = Span::secs(300);
 
-/// Creates a provider with capacity for three replicas, and two consumers, a second after their start.
+/// Creates a provider with capacity for three replicas, and two borrowers, a second after their start.
 fn world(seed: u64, config: &Config) -> World {
     let offers = vec![vec![offer(resources("1500m", "192Mi"))], Vec::new(), Vec::new()];
     let mut world = World::new(seed, Faults::default(), offers, config);

@@ -1,4 +1,4 @@
-//! Two consumers and one provider with all kinds of faults in the network and on the machines: capacity must never be
+//! Two borrowers and one provider with all kinds of faults in the network and on the machines: capacity must never be
 //! sold twice, both parties of a contract must agree, and in the end nothing may be reserved.
 
 use agent::Command;
@@ -15,7 +15,7 @@ use crate::agents::{
 
 const TERM: Span = Span::secs(30);
 
-/// Creates a provider with capacity for `room_for` replicas, and two consumers without offers.
+/// Creates a provider with capacity for `room_for` replicas, and two borrowers without offers.
 fn world(seed: u64, faults: Faults, room_for: u32) -> World {
     let base = resources(&format!("{}m", 500 * room_for), &format!("{}Mi", 64 * room_for));
     World::new(seed, faults, vec![vec![offer(base)], Vec::new(), Vec::new()], &fast())

@@ -17,7 +17,7 @@ const TERM: Span = Span::secs(300);
 /// The time within which a job must be placed and done, including retries.
 const DONE_WITHIN: Span = Span::secs(60);
 
-/// Creates a provider, and a consumer without offers, a second after their start.
+/// Creates a provider, and a borrower without offers, a second after their start.
 fn world(seed: u64) -> World {
     let mut world =
         World::new(seed, Faults::default(), vec![vec![offer(resources("1500m", "192Mi"))], Vec::new()], &fast());
@@ -45,7 +45,7 @@ fn run_to_the_end(world: &mut World) {
     }
 }
 
-/// Returns the log as the consumer's operator sees it.
+/// Returns the log as the borrower's operator sees it.
 fn log(world: &mut World) -> Vec<String> {
     let ticket = world.command(1, Command::Logs { intent: id(1), workload: None, from: 0, wait: Span::ZERO });
     world.run(Span::millis(500));
@@ -145,7 +145,7 @@ fn single_run_job_runs_once_despite_provider_restarts() {
 }
 
 #[test]
-fn single_run_job_runs_once_despite_consumer_restarts() {
+fn single_run_job_runs_once_despite_borrower_restarts() {
     restart_at_each_step(1, Restart::Never);
 }
 
@@ -155,6 +155,6 @@ fn retried_job_succeeds_despite_provider_restarts() {
 }
 
 #[test]
-fn retried_job_succeeds_despite_consumer_restarts() {
+fn retried_job_succeeds_despite_borrower_restarts() {
     restart_at_each_step(1, Restart::OnFailure);
 }

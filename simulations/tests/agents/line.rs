@@ -21,10 +21,10 @@ use crate::agents::world::{
 };
 
 const PROVIDER: NodeNo = 0;
-pub(super) const CUSTOMER: NodeNo = 1;
+pub(super) const BORROWER: NodeNo = 1;
 pub(super) const TERM: Span = Span::secs(3600);
 
-/// Creates a provider with these processors, and a customer without offers.
+/// Creates a provider with these processors, and a borrower without offers.
 pub(super) fn world(cpu: &str) -> World {
     World::new(1, Faults::default(), vec![vec![offer_for_workers(cpu)], Vec::new()], &fast_with_workers(TERM))
 }
@@ -63,11 +63,11 @@ pub(super) fn batch(at_once: u16, priority: Priority) -> Intent {
 }
 
 pub(super) fn phase(world: &World, number: u64) -> Phase {
-    world.managers_of(CUSTOMER).orchestrator.phase(&id(number)).unwrap()
+    world.managers_of(BORROWER).orchestrator.phase(&id(number)).unwrap()
 }
 
 pub(super) fn slots(world: &World, number: u64) -> usize {
-    let workloads = world.managers_of(CUSTOMER).orchestrator.workloads(&id(number));
+    let workloads = world.managers_of(BORROWER).orchestrator.workloads(&id(number));
     workloads.iter().filter(|workload| workload.status == "Running").count()
 }
 
@@ -77,7 +77,7 @@ pub(super) fn run_to_success(world: &mut World, numbers: std::ops::Range<u64>, w
     let until = world.now() + within;
     while let Some(number) = numbers.clone().find(|number| phase(world, *number) != Phase::Succeeded) {
         if world.now() >= until {
-            world.fail(format!("{:?}", world.managers_of(CUSTOMER).orchestrator.intent(&id(number))));
+            world.fail(format!("{:?}", world.managers_of(BORROWER).orchestrator.intent(&id(number))));
         }
         world.run(Span::millis(500));
     }
@@ -89,13 +89,13 @@ fn two_hundred_intents_start_in_the_order_of_their_submission() {
     let mut world = world("500m");
     let starts = watch_starts(&mut world);
     // Intents that search at the same time may find a free place in any order, so there is none at first.
-    world.submit(CUSTOMER, id(999), intent("server", 1, TERM));
+    world.submit(BORROWER, id(999), intent("server", 1, TERM));
     world.run(Span::secs(1));
     for number in 0..200 {
-        world.submit(CUSTOMER, id(number), single(number));
+        world.submit(BORROWER, id(number), single(number));
         world.run(Span::millis(5));
     }
-    world.command(CUSTOMER, Command::Delete(id(999)));
+    world.command(BORROWER, Command::Delete(id(999)));
     run_to_success(&mut world, 0..200, Span::secs(300));
     assert_eq!(*starts.borrow(), (0..200).collect::<Vec<_>>());
 }
@@ -104,18 +104,18 @@ fn two_hundred_intents_start_in_the_order_of_their_submission() {
 fn priority_comes_before_age_also_after_a_restart() {
     let mut world = world("500m");
     let starts = watch_starts(&mut world);
-    world.submit(CUSTOMER, id(99), intent("server", 1, TERM));
+    world.submit(BORROWER, id(99), intent("server", 1, TERM));
     world.run(Span::secs(1));
     for (number, priority) in (0..12).zip([Priority::Low, Priority::Normal, Priority::High].into_iter().cycle()) {
-        world.submit(CUSTOMER, id(number), Intent { priority, ..single(number) });
+        world.submit(BORROWER, id(number), Intent { priority, ..single(number) });
         world.run(Span::millis(200));
     }
-    // The place becomes free while the customer is off.
+    // The place becomes free while the borrower is off.
     world.crash(PROVIDER, CrashKind::Seen);
-    world.kill(CUSTOMER);
+    world.kill(BORROWER);
     world.run(Span::secs(30));
-    world.revive(CUSTOMER);
-    world.command(CUSTOMER, Command::Delete(id(99)));
+    world.revive(BORROWER);
+    world.command(BORROWER, Command::Delete(id(99)));
     run_to_success(&mut world, 0..12, Span::secs(120));
     assert_eq!(*starts.borrow(), [2, 5, 8, 11, 1, 4, 7, 10, 0, 3, 6, 9]);
 }
@@ -123,14 +123,14 @@ fn priority_comes_before_age_also_after_a_restart() {
 #[test]
 fn batch_lends_a_slot_to_a_short_job_and_gets_it_back() {
     let mut world = world("2");
-    world.submit(CUSTOMER, id(1), batch(4, Priority::Normal));
+    world.submit(BORROWER, id(1), batch(4, Priority::Normal));
     world.run(Span::secs(5));
     assert_eq!(slots(&world, 1), 4);
-    world.submit(CUSTOMER, id(2), with_tasks("short", &TaskLoad::default()));
+    world.submit(BORROWER, id(2), with_tasks("short", &TaskLoad::default()));
     run_to_success(&mut world, 2..3, Span::secs(15));
     world.run(Span::secs(10));
     assert_eq!(slots(&world, 1), 4);
-    let tasks = world.managers_of(CUSTOMER).orchestrator.tasks(&id(1)).unwrap();
+    let tasks = world.managers_of(BORROWER).orchestrator.tasks(&id(1)).unwrap();
     let known = u64::from(tasks.succeeded) + tasks.running.len() as u64;
     assert!(world.task_runs() <= known + 1, "no task may be interrupted");
 }
@@ -141,9 +141,9 @@ fn job_takes_all_slots_of_one_with_a_lower_priority_and_none_of_one_with_a_highe
         [(Priority::Low, Priority::Normal, [0, 4]), (Priority::High, Priority::Normal, [4, 0])]
     {
         let mut world = world("2");
-        world.submit(CUSTOMER, id(1), batch(4, first));
+        world.submit(BORROWER, id(1), batch(4, first));
         world.run(Span::secs(5));
-        world.submit(CUSTOMER, id(2), batch(4, second));
+        world.submit(BORROWER, id(2), batch(4, second));
         world.run(Span::secs(60));
         assert_eq!([1, 2].map(|number| slots(&world, number)), expected);
     }
@@ -152,11 +152,11 @@ fn job_takes_all_slots_of_one_with_a_lower_priority_and_none_of_one_with_a_highe
 #[test]
 fn large_intent_is_not_passed_for_ever() {
     let mut world = world("2");
-    world.submit(CUSTOMER, id(1), batch(4, Priority::Normal));
+    world.submit(BORROWER, id(1), batch(4, Priority::Normal));
     world.run(Span::secs(5));
     let mut large = single(2);
     large.workloads[0].workload.resources.cpu = "2".parse().unwrap();
-    world.submit(CUSTOMER, id(2), large);
+    world.submit(BORROWER, id(2), large);
     world.run(Span::secs(300));
     assert_eq!(slots(&world, 1), 4, "smaller ones pass it at first");
     run_to_success(&mut world, 2..3, Span::secs(420));

@@ -27,7 +27,7 @@ const SG: NodeNo = 4;
 const G: NodeNo = 5;
 const TERM: Span = Span::secs(300);
 
-/// Creates a consumer's domain with two partners; the malicious one has the better offer.
+/// Creates a borrower's domain with two partners; the malicious one has the better offer.
 fn world(seed: u64) -> World {
     let small_offer = offer(resources("1500m", "192Mi"));
     let mut cheap = small_offer.clone();

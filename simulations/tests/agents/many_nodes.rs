@@ -15,13 +15,13 @@ use crate::agents::world::{
     seeds::{PrintsRepeat, seeds},
 };
 
-/// Fifty consumers in three domains, each with two supernodes, and a provider behind two more supernodes.
+/// Fifty borrowers in three domains, each with two supernodes, and a provider behind two more supernodes.
 #[test]
-fn fifty_consumers_compete_for_capacity_for_ten() {
+fn fifty_borrowers_compete_for_capacity_for_ten() {
     for seed in seeds(1..2) {
         let _tells = PrintsRepeat { seed };
-        let consumers = [17, 17, 16];
-        let mut plans: Vec<Domain> = consumers
+        let borrowers = [17, 17, 16];
+        let mut plans: Vec<Domain> = borrowers
             .iter()
             .map(|count| {
                 let nodes = [vec![supernode(), supernode()], vec![node(); *count]].concat();
@@ -31,7 +31,7 @@ fn fifty_consumers_compete_for_capacity_for_ten() {
         let provider = node().offering(offer(resources("5000m", "640Mi")));
         plans.push(Domain { config: open(), nodes: vec![supernode(), supernode(), provider] });
         let mut world = World::of_domains(seed, Faults::default(), plans);
-        let first = |domain: usize| consumers[..domain].iter().map(|count| *count as NodeNo + 2).sum::<NodeNo>();
+        let first = |domain: usize| borrowers[..domain].iter().map(|count| *count as NodeNo + 2).sum::<NodeNo>();
         let seller = first(3);
         (0..3).for_each(|domain| world.partner(first(domain), seller));
         world.settle_in();

@@ -18,7 +18,7 @@ use crate::agents::{
 };
 
 const HEAD: NodeNo = 0;
-const LENDER: NodeNo = 3;
+const PROVIDER: NodeNo = 3;
 const SETTLING: Span = Span::secs(180);
 
 fn free(cpu: &str) -> Offer {
@@ -27,22 +27,25 @@ fn free(cpu: &str) -> Offer {
     offer
 }
 
-/// Creates a lab of a head node and two further members, and optionally a lender.
-fn world(head: Member, lender: Option<Vec<Member>>) -> World {
+/// Creates a lab of a head node and two further members, and optionally a provider.
+fn world(head: Member, members: Option<Vec<Member>>) -> World {
     let mut config = fast_with_workers(TERM);
-    config.rear.lending.notice = lender.as_ref().map(|_| Span::secs(60));
-    let mut world =
-        World::of_domains(1, Faults::default(), alike(&config, [vec![head, node(), node()]].into_iter().chain(lender)));
+    config.rear.lending.notice = members.as_ref().map(|_| Span::secs(60));
+    let mut world = World::of_domains(
+        1,
+        Faults::default(),
+        alike(&config, [vec![head, node(), node()]].into_iter().chain(members)),
+    );
     world.settle_in();
     world
 }
 
-/// Creates a lab that may use this many cores of the lender's last node.
-fn loan(lender: Vec<Member>, limit: &str) -> World {
-    let provider = LENDER + lender.len() as NodeNo - 1;
-    let mut world = world(supernode(), Some(lender));
-    world.partner(HEAD, LENDER);
-    world.open_zone((LENDER, HEAD), "zone0001", &[provider], limit);
+/// Creates a lab that may use this many cores of the provider's last node.
+fn loan(members: Vec<Member>, limit: &str) -> World {
+    let provider = PROVIDER + members.len() as NodeNo - 1;
+    let mut world = world(supernode(), Some(members));
+    world.partner(HEAD, PROVIDER);
+    world.open_zone((PROVIDER, HEAD), "zone0001", &[provider], limit);
     world.settle_in();
     world
 }
@@ -89,7 +92,7 @@ fn members_share_the_limit_of_a_loan() {
 
 #[test]
 #[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
-fn members_share_the_limit_behind_the_lenders_supernode() {
+fn members_share_the_limit_behind_the_providers_supernode() {
     six_slots_are_shared_equally(loan(vec![supernode(), node().offering(free("8"))], "3"));
 }
 
@@ -104,11 +107,11 @@ fn a_second_node_gains_a_user_nothing() {
 }
 
 #[test]
-fn a_short_job_gets_a_slot_after_the_lender_has_restarted_and_gives_it_back() {
+fn a_short_job_gets_a_slot_after_the_provider_has_restarted_and_gives_it_back() {
     let mut world = loan(vec![supernode().offering(free("8"))], "1");
     start_batch(&mut world, HEAD, None);
-    world.kill(LENDER);
-    world.revive(LENDER);
+    world.kill(PROVIDER);
+    world.revive(PROVIDER);
     world.run(SETTLING);
     world.submit(1, id(1), single(1));
     world.run(SETTLING);
@@ -155,8 +158,8 @@ fn a_member_at_its_limit_can_update_a_server() {
 
 #[test]
 #[cfg_attr(not(feature = "thorough"), ignore = "heavy: .ci/run simulator")]
-fn a_user_soon_gets_a_slot_beside_another_borrower_at_a_slow_lender() {
-    const RIVAL: NodeNo = LENDER + 1;
+fn a_user_soon_gets_a_slot_beside_another_borrower_at_a_slow_provider() {
+    const RIVAL: NodeNo = PROVIDER + 1;
     let mut config = fast_with_workers(TERM);
     config.rear.lending.notice = Some(Span::secs(60));
     for delay in [0, 3, 6] {
@@ -165,8 +168,8 @@ fn a_user_soon_gets_a_slot_beside_another_borrower_at_a_slow_lender() {
         world.engine().set_stop_time(Span::secs(6));
         world.settle_in();
         for (borrower, zone) in [(HEAD, "zone0001"), (RIVAL, "zone0002")] {
-            world.partner(borrower, LENDER);
-            world.open_zone((LENDER, borrower), zone, &[LENDER], "2");
+            world.partner(borrower, PROVIDER);
+            world.open_zone((PROVIDER, borrower), zone, &[PROVIDER], "2");
         }
         world.settle_in();
         start_batch(&mut world, HEAD, Some("ana"));

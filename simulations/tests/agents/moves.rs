@@ -1,4 +1,4 @@
-//! A database moves between its owner's node and two lenders, or changes its size, while nodes fail and its owner interferes.
+//! A database moves between its owner's node and two providers, or changes its size, while nodes fail and its owner interferes.
 
 mod database;
 

@@ -94,12 +94,12 @@ fn crash_after_each_batch(seed: u64, dies: NodeNo, step: usize, replicas: u32) {
 }
 
 #[test]
-fn crashed_consumer_leaves_nothing() {
+fn crashed_borrower_leaves_nothing() {
     crash_on_single_path(C, 7);
 }
 
 #[test]
-fn crashed_consumer_supernode_leaves_nothing() {
+fn crashed_borrower_supernode_leaves_nothing() {
     crash_on_single_path(SC, 7);
 }
 

@@ -174,7 +174,7 @@ impl Run {
         self.world.run(crate::agents::world::quiet::QUIET);
     }
 
-    fn consumer(&mut self) -> NodeNo {
+    fn borrower(&mut self) -> NodeNo {
         (self.provider + 1 + self.below(2) as NodeNo) % 3
     }
 
@@ -239,7 +239,7 @@ impl Run {
     }
 
     fn submit(&mut self) {
-        let node = if self.rng.below(8) == 0 { self.provider } else { self.consumer() };
+        let node = if self.rng.below(8) == 0 { self.provider } else { self.borrower() };
         self.submitted += 1;
         let number = self.submitted;
         let replicas = 1 + self.rng.below(3);
@@ -254,7 +254,7 @@ impl Run {
         self.intents.push((node, number));
     }
 
-    /// Performs a step of an intent manually, as a consumer's operator.
+    /// Performs a step of an intent manually, as a borrower's operator.
     fn by_hand(&mut self) {
         if self.orders.is_empty() || self.rng.below(3) == 0 {
             return self.reserve();
@@ -286,7 +286,7 @@ impl Run {
     }
 
     fn reserve(&mut self) {
-        let node = self.consumer();
+        let node = self.borrower();
         let provider = self.world.id(self.provider);
         // An offer must be known before it can be reserved.
         let selector = rear_proto::Selector::default();

@@ -30,12 +30,12 @@ fn usual() -> Config {
     Config { discovery: open().discovery, ..Config::default() }
 }
 
-/// Returns the intent's phase at the consumer.
+/// Returns the intent's phase at the borrower.
 fn phase(world: &World) -> Option<Phase> {
     world.managers_of(C).orchestrator.intent(&id(1)).map(|intent| intent.phase)
 }
 
-/// Returns whether the intent runs at the consumer and its instance at the provider.
+/// Returns whether the intent runs at the borrower and its instance at the provider.
 fn runs(world: &World) -> bool {
     phase(world) == Some(Phase::Running) && world.instances(P).count() == 1
 }
@@ -72,12 +72,12 @@ fn restart_at_each_step(victim: NodeNo, limit: Span) {
 }
 
 #[test]
-fn the_consumer_may_restart_at_any_moment() {
+fn the_borrower_may_restart_at_any_moment() {
     restart_at_each_step(C, SOON);
 }
 
 #[test]
-fn the_consumers_supernode_may_restart_at_any_moment() {
+fn the_borrowers_supernode_may_restart_at_any_moment() {
     restart_at_each_step(SC, GIVEN_UP);
 }
 

@@ -27,15 +27,15 @@ use crate::agents::world::{
     seeds::{self, PrintsRepeat},
 };
 
-const CUSTOMER: NodeNo = 3;
-/// How long providers keep results: longer than any absence of the customer.
+const BORROWER: NodeNo = 3;
+/// How long providers keep results: longer than any absence of the borrower.
 const KEPT: Span = Span::secs(900);
 
 /// Creates three providers with room for two slots each, and submits a job at a fourth node.
 fn submitted(seed: u64, tasks: &TaskLoad) -> World {
-    let offers = (0..4).map(|node| (node != CUSTOMER).then(|| offer_for_workers("1")).into_iter().collect());
+    let offers = (0..4).map(|node| (node != BORROWER).then(|| offer_for_workers("1")).into_iter().collect());
     let mut world = World::new(seed, Faults::default(), offers.collect(), &fast_with_workers(KEPT));
-    world.submit(CUSTOMER, id(1), with_tasks("batch", tasks));
+    world.submit(BORROWER, id(1), with_tasks("batch", tasks));
     world
 }
 
@@ -44,7 +44,7 @@ fn load(count: u32, worker: bool) -> TaskLoad {
 }
 
 fn counts(world: &World) -> Option<TasksView> {
-    world.managers(CUSTOMER)?.orchestrator.tasks(&id(1))
+    world.managers(BORROWER)?.orchestrator.tasks(&id(1))
 }
 
 /// Runs the world until the job has ended, and returns its counts.
@@ -57,18 +57,18 @@ fn ended_within(world: &mut World, within: Span) -> TasksView {
             None => world.run(Span::millis(100)),
         }
     }
-    world.fail(format!("the job has not ended: {:?}", world.managers_of(CUSTOMER).orchestrator.intent(&id(1))))
+    world.fail(format!("the job has not ended: {:?}", world.managers_of(BORROWER).orchestrator.intent(&id(1))))
 }
 
-/// Returns the number of tasks whose success the customer has stored.
+/// Returns the number of tasks whose success the borrower has stored.
 fn results(world: &World) -> usize {
-    let ends = world.task_ends(CUSTOMER, id(1)).iter().filter(|end| end.failure.is_none());
+    let ends = world.task_ends(BORROWER, id(1)).iter().filter(|end| end.failure.is_none());
     ends.map(|end| end.attempt.task).collect::<BTreeSet<_>>().len()
 }
 
 fn check_quiet(world: &mut World) {
     world.run(QUIET);
-    // After a crash, a provider may keep results that its customer has given up.
+    // After a crash, a provider may keep results that its borrower has given up.
     if world.up().any(|(_, managers)| managers.rear.living().next().is_some()) {
         world.run(KEPT);
     }
@@ -83,11 +83,11 @@ fn each_task_runs_once_in_at_most_so_many_slots() {
         let mut most = 0;
         while !counts(&world).unwrap().has_ended && world.now() < began + Span::secs(15) {
             world.run(Span::millis(10));
-            most = most.max((0..CUSTOMER).map(|node| world.instances(node).count()).sum());
+            most = most.max((0..BORROWER).map(|node| world.instances(node).count()).sum());
         }
         assert_eq!((counts(&world).unwrap().succeeded, world.task_runs(), results(&world), most), (40, 40, 40, 4));
-        assert_eq!(world.managers_of(CUSTOMER).contract.contracts().count(), 4, "a contract buys a slot");
-        assert_eq!(world.managers_of(CUSTOMER).orchestrator.phase(&id(1)), Some(Phase::Succeeded));
+        assert_eq!(world.managers_of(BORROWER).contract.contracts().count(), 4, "a contract buys a slot");
+        assert_eq!(world.managers_of(BORROWER).orchestrator.phase(&id(1)), Some(Phase::Succeeded));
         check_quiet(&mut world);
     }
 }
@@ -106,7 +106,7 @@ fn failed_tasks_repeat_up_to_their_limit() {
 fn with_crashes(seed: u64, tasks: &TaskLoad) -> (World, TasksView) {
     let mut world = submitted(seed, tasks);
     let mut rng = Rng::from_number(seed);
-    for victim in [CUSTOMER, 0, 1, CUSTOMER, 2, rng.below(4) as NodeNo] {
+    for victim in [BORROWER, 0, 1, BORROWER, 2, rng.below(4) as NodeNo] {
         world.run(Span::millis(100 + rng.below(4000)));
         world.crash(victim, if rng.below(3) == 0 { CrashKind::Unseen } else { CrashKind::Seen });
     }
@@ -115,7 +115,7 @@ fn with_crashes(seed: u64, tasks: &TaskLoad) -> (World, TasksView) {
 }
 
 #[test]
-fn all_tasks_succeed_although_customer_and_providers_crash() {
+fn all_tasks_succeed_although_borrower_and_providers_crash() {
     for seed in seeds::seeds(0..12) {
         let _repeat = PrintsRepeat { seed };
         for worker in [true, false] {
@@ -162,7 +162,7 @@ fn with_long_tasks(seed: u64, worker: bool) -> World {
 }
 
 fn tasks_with_output(world: &World) -> usize {
-    world.task_ends(CUSTOMER, id(1)).iter().map(|end| end.attempt.task).collect::<BTreeSet<_>>().len()
+    world.task_ends(BORROWER, id(1)).iter().map(|end| end.attempt.task).collect::<BTreeSet<_>>().len()
 }
 
 #[test]
@@ -171,15 +171,15 @@ fn stopped_job_collects_its_running_tasks_although_its_node_crashes() {
         let _repeat = PrintsRepeat { seed };
         for worker in [true, false] {
             let mut world = with_long_tasks(seed, worker);
-            let ticket = world.command(CUSTOMER, Command::Control(id(1), UserCommand::StopTasks.into()));
-            while world.response(CUSTOMER, ticket).is_none() {
+            let ticket = world.command(BORROWER, Command::Control(id(1), UserCommand::StopTasks.into()));
+            while world.response(BORROWER, ticket).is_none() {
                 world.run(Span::millis(1));
             }
             world.run(Span::millis(seed % 8 * 70));
-            world.crash(CUSTOMER, CrashKind::Seen);
+            world.crash(BORROWER, CrashKind::Seen);
             let tasks = ended_within(&mut world, Span::secs(30));
             assert_eq!((tasks.succeeded, tasks.failed, tasks_with_output(&world)), (0, 0, 6));
-            world.command(CUSTOMER, Command::Control(id(1), UserCommand::RetryTasks(Repair::default()).into()));
+            world.command(BORROWER, Command::Control(id(1), UserCommand::RetryTasks(Repair::default()).into()));
             world.run(Span::secs(1));
             assert_eq!(ended_within(&mut world, Span::secs(200)).succeeded, 8);
             check_quiet(&mut world);
@@ -199,15 +199,15 @@ fn drained_provider_hands_over_its_interrupted_tasks() {
 }
 
 #[test]
-fn workers_go_on_while_their_customer_is_off() {
+fn workers_go_on_while_their_borrower_is_off() {
     // In the first case the workers still run when it returns; in the second they have long ended.
     for (count, absence, runs) in [(200, Span::secs(30), 120), (200, Span::secs(600), 200)] {
         let mut world = submitted(1, &load(count, true));
         world.run(Span::secs(5));
-        world.kill(CUSTOMER);
+        world.kill(BORROWER);
         world.run(absence);
         assert!(world.task_runs() >= runs, "{} runs", world.task_runs());
-        world.revive(CUSTOMER);
+        world.revive(BORROWER);
         assert_eq!((ended_within(&mut world, Span::secs(60)).succeeded, results(&world)), (count, count as usize));
         assert!(world.task_runs() <= u64::from(count) + 8, "{} runs after {absence}", world.task_runs());
         check_quiet(&mut world);
@@ -215,10 +215,10 @@ fn workers_go_on_while_their_customer_is_off() {
 }
 
 #[test]
-fn workers_go_on_while_their_customer_sleeps() {
+fn workers_go_on_while_their_borrower_sleeps() {
     let mut world = submitted(1, &load(200, true));
     world.run(Span::secs(5));
-    world.sleep(CUSTOMER, Span::secs(600));
+    world.sleep(BORROWER, Span::secs(600));
     assert!(world.task_runs() >= 200, "{} runs", world.task_runs());
     assert_eq!((ended_within(&mut world, Span::secs(60)).succeeded, results(&world)), (200, 200));
     assert!(world.task_runs() <= 208, "{} runs", world.task_runs());
@@ -259,13 +259,13 @@ fn rows_and_memory_do_not_grow_with_waiting_tasks() {
     for worker in [true, false] {
         let [few, many] = [200, 100_000].map(|count| {
             let mut world = submitted(1, &load(count, worker));
-            let written = count_rows(world.engine(), CUSTOMER);
+            let written = count_rows(world.engine(), BORROWER);
             world.run(Span::secs(20));
             assert!(counts(&world).unwrap().succeeded > 50);
             // The text has all the state of the manager.
-            let memory = format!("{:?}", world.managers_of(CUSTOMER).orchestrator).len();
+            let memory = format!("{:?}", world.managers_of(BORROWER).orchestrator).len();
             let Written { rows, bytes } = *written.borrow();
-            [world.disk(CUSTOMER).iter().count(), rows, bytes, memory]
+            [world.disk(BORROWER).iter().count(), rows, bytes, memory]
         });
         assert!(few.iter().zip(many).all(|(few, many)| many <= few + few / 20), "{few:?}, {many:?}");
     }
@@ -277,18 +277,18 @@ fn hundred_thousand_tasks_end_with_a_hundred_rows() {
     let scenario = shipped::by_name("hundred-thousand-tasks").unwrap();
     let plan = Plan::new(&scenario, 1, &Trim::default()).unwrap();
     let large = plan.arrivals.iter().find(|arrival| arrival.program == scenario.load[0].program).unwrap();
-    let customer = large.node;
+    let borrower = large.node;
     let job = Engine::intent(large.number);
     let nodes = plan.nodes.len();
     let mut engine = Engine::new(&scenario, plan, 1).unwrap();
     engine.add_observer(Box::new(Auditor::new(&scenario, nodes)));
-    let written = count_rows(&mut engine, customer);
-    let tasks = |engine: &Engine| engine.managers(customer)?.orchestrator.tasks(&job).filter(|tasks| tasks.has_ended);
+    let written = count_rows(&mut engine, borrower);
+    let tasks = |engine: &Engine| engine.managers(borrower)?.orchestrator.tasks(&job).filter(|tasks| tasks.has_ended);
     while tasks(&engine).is_none() && engine.age() < scenario.length && engine.violations().is_empty() {
         engine.run(engine.now() + Span::secs(1), u64::MAX);
     }
     assert_eq!((engine.violations(), tasks(&engine).map(|tasks| tasks.succeeded)), (&[][..], Some(100_000)));
-    let rows: Vec<_> = engine.disk(customer).iter().filter(|(table, ..)| *table == Table::Tasks).collect();
+    let rows: Vec<_> = engine.disk(borrower).iter().filter(|(table, ..)| *table == Table::Tasks).collect();
     let bytes: usize = rows.iter().map(|(_, key, value)| key.len() + value.len()).sum();
     println!(
         "{} runs in {}; {} rows of tasks with {bytes} bytes; {:?}",
@@ -297,5 +297,5 @@ fn hundred_thousand_tasks_end_with_a_hundred_rows() {
         rows.len(),
         written.borrow()
     );
-    assert!(engine.disk(customer).count(Table::Tasks, job.as_bytes()) <= 100);
+    assert!(engine.disk(borrower).count(Table::Tasks, job.as_bytes()) <= 100);
 }

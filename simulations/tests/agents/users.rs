@@ -7,7 +7,7 @@ use orchestrator::{Intent, Phase, intent::Priority};
 use rear_proto::operator::Quota;
 
 use crate::agents::{
-    line::{CUSTOMER, TERM, batch, phase, run_to_success, single, slots, watch_starts, world},
+    line::{BORROWER, TERM, batch, phase, run_to_success, single, slots, watch_starts, world},
     world::{
         World,
         make::{id, intent},
@@ -17,13 +17,13 @@ use crate::agents::{
 const MINUTE: Span = Span::secs(60);
 
 fn submit(world: &mut World, number: u64, user: &str, intent: Intent) {
-    world.submit(CUSTOMER, id(number), Intent { user: user.parse().ok(), ..intent });
+    world.submit(BORROWER, id(number), Intent { user: user.parse().ok(), ..intent });
     world.run(Span::secs(1));
 }
 
 fn limit_ana(world: &mut World, cpu: &str) {
     let limit = Resources { cpu: cpu.parse().unwrap(), ..Quota::whole().limit };
-    world.command(CUSTOMER, Command::Operate(OperatorCommand::LimitUser("ana".parse().unwrap(), limit)));
+    world.command(BORROWER, Command::Operate(OperatorCommand::LimitUser("ana".parse().unwrap(), limit)));
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn queued_intents_of_two_users_alternate() {
     let starts = watch_starts(&mut world);
     submit(&mut world, 99, "cem", intent("server", 1, TERM));
     (0..6).for_each(|number| submit(&mut world, number, if number < 4 { "ana" } else { "ben" }, single(number)));
-    world.command(CUSTOMER, Command::Delete(id(99)));
+    world.command(BORROWER, Command::Delete(id(99)));
     run_to_success(&mut world, 0..6, MINUTE);
     assert_eq!(*starts.borrow(), [0, 4, 1, 5, 2, 3]);
 }
@@ -82,8 +82,8 @@ fn a_job_follows_its_users_limit_also_after_a_restart() {
         world.run(MINUTE);
         assert_eq!(slots(&world, 0), expected);
     }
-    world.kill(CUSTOMER);
-    world.revive(CUSTOMER);
+    world.kill(BORROWER);
+    world.revive(BORROWER);
     world.run(MINUTE);
     assert_eq!(slots(&world, 0), 2);
     submit(&mut world, 1, "ana", single(1));
@@ -98,9 +98,9 @@ fn an_intent_over_the_limit_waits_without_holding_up_others() {
         submit(&mut world, number, user, intent("server", 2, TERM));
     }
     assert_eq!([0, 1, 2].map(|number| slots(&world, number)), [2, 0, 2]);
-    let problem = world.managers_of(CUSTOMER).orchestrator.standing(&id(1)).unwrap().problem.unwrap();
+    let problem = world.managers_of(BORROWER).orchestrator.standing(&id(1)).unwrap().problem.unwrap();
     assert!(problem.contains("would exceed ana's limit"), "{problem}");
-    world.command(CUSTOMER, Command::Delete(id(0)));
+    world.command(BORROWER, Command::Delete(id(0)));
     world.run(Span::secs(10));
     assert_eq!(phase(&world, 1), Phase::Running);
 }

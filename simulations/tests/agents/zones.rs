@@ -47,7 +47,7 @@ fn run(world: &mut World, number: u64) -> Phase {
     phase(world, number)
 }
 
-/// Returns the processors in live contracts between the provider's supernode and the consumer's.
+/// Returns the processors in live contracts between the provider's supernode and the borrower's.
 fn sold(world: &World) -> Quantity {
     let buyer = world.id(SC);
     let managers = world.managers_of(SP);
@@ -159,7 +159,7 @@ fn nodes_outside_zones_are_hidden() {
     world.check_exposed();
 }
 
-/// A domain with two supernodes, of which the first manages the partner link, and a provider.
+/// A domain with two supernodes, of which the first manages the relationship, and a provider.
 #[test]
 fn second_supernode_shows_the_zone_under_the_first_ones_name() {
     const OTHER: NodeNo = 3;
@@ -216,8 +216,8 @@ fn successor_of_a_removed_supernode_keeps_the_quota() {
     assert_eq!(run(&mut world, 3), Phase::Failed, "the quota is used up by two intents");
     assert_eq!((phase(&world, 1), phase(&world, 2)), (Phase::Running, Phase::Running));
     let partner = world.domain_name(SC);
-    let link = world.managers_of(SP).federation.interconnect().named(&partner);
-    assert!(link.is_some());
+    let relationship = world.managers_of(SP).federation.interconnect().named(&partner);
+    assert!(relationship.is_some());
 }
 
 /// A partner that may use one zone, but still knows the offers of another.
@@ -244,8 +244,8 @@ fn partner_cannot_order_from_a_deregistered_zone() {
         .managers_of(SP)
         .federation
         .interconnect()
-        .links()
-        .any(|(_, link)| link.is_visible(&OTHER_ZONE.parse().unwrap()))
+        .relationships()
+        .any(|(_, relationship)| relationship.is_visible(&OTHER_ZONE.parse().unwrap()))
     {
         world.run(Span::millis(1));
     }

@@ -46,7 +46,7 @@ fn small_city(seed: u64) -> Plan {
     }
 }
 
-/// Two partner domains; the provider's supernode is killed and restarted, then the consumer's.
+/// Two partner domains; the provider's supernode is killed and restarted, then the borrower's.
 fn two_domains(seed: u64) -> Plan {
     let mut rng = Rng::from_number(seed);
     let length = Span::secs(15);
@@ -131,7 +131,7 @@ async fn auditor_finds_falsified_tables() {
     let router = Router {
         contract: ContractId([1; 16]),
         backed_by: None,
-        towards_consumer: "here".to_owned(),
+        towards_borrower: "here".to_owned(),
         towards_provider: "here".to_owned(),
         streams: 0,
         max_streams: None,

@@ -178,7 +178,7 @@ impl Destination {
     }
 
     /// Gives an existing file a further name in the folder.
-    pub fn link(&mut self, file: &Path, path: &Path) -> io::Result<()> {
+    pub fn hard_link(&mut self, file: &Path, path: &Path) -> io::Result<()> {
         let (folder, name) = self.place_of(path)?;
         replacing(folder, name, || linkat(CWD, file, folder, name, AtFlags::empty()))
     }
@@ -335,10 +335,10 @@ mod tests {
         let mut to = Destination::exact(root.path()).unwrap();
         to.unpack(&archive).unwrap();
         to.finish().unwrap();
-        let [folder, file, link] = names.map(|name| root.path().join(name).symlink_metadata().unwrap());
+        let [folder, file, symlink] = names.map(|name| root.path().join(name).symlink_metadata().unwrap());
         assert_eq!([folder.mode() & 0o777, file.mode() & 0o777], [0o550, 0o460]);
-        assert_eq!([folder.mtime(), file.mtime(), link.mtime()], [1000; 3]);
-        assert_eq!([folder.mtime_nsec(), file.mtime_nsec(), link.mtime_nsec()], [7; 3]);
+        assert_eq!([folder.mtime(), file.mtime(), symlink.mtime()], [1000; 3]);
+        assert_eq!([folder.mtime_nsec(), file.mtime_nsec(), symlink.mtime_nsec()], [7; 3]);
         assert_eq!(fs::read_to_string(root.path().join("a/link")).unwrap(), "new");
     }
 
@@ -351,12 +351,12 @@ mod tests {
         let mut to = Destination::open(root.path()).unwrap();
         write(&mut to, "folder", Kind::Symlink(outside.path().to_owned()), 0).unwrap();
         write(&mut to, "soft", Kind::Symlink(victim.clone()), 0).unwrap();
-        to.link(&victim, Path::new("hard")).unwrap();
+        to.hard_link(&victim, Path::new("hard")).unwrap();
 
         assert!(write(&mut to, "folder/victim", Kind::File, 0).is_err());
         assert!(write(&mut to, "folder/new", Kind::Folder, 0).is_err());
         assert!(write(&mut to, "../new", Kind::File, 0).is_err());
-        assert!(to.link(&victim, Path::new("folder/new")).is_err());
+        assert!(to.hard_link(&victim, Path::new("folder/new")).is_err());
         write(&mut to, "soft", Kind::File, 0).unwrap();
         write(&mut to, "hard", Kind::File, 0).unwrap();
 

@@ -19,6 +19,6 @@ mod writer;
 
 pub use destination::{Attributes, Destination, MAX_DEPTH};
 pub use details::{Details, Special};
-pub use paths::{inside, link_target};
+pub use paths::{inside, symlink_target};
 pub use reader::{Entry, Kind, MAX_HEADERS, Unreadable, read, read_exactly};
 pub use writer::{LocalFile, copy_contents, write_end};

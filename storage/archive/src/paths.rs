@@ -8,10 +8,10 @@ pub fn inside(path: &Path) -> Option<PathBuf> {
     parts.map(|part| matches!(part, Component::Normal(_)).then_some(part)).collect()
 }
 
-/// Returns where a symbolic link leads, relative to the same folder as `link`; `None` if it may lead out of that folder.
-pub fn link_target(link: &Path, target: &Path) -> Option<PathBuf> {
+/// Returns where a symbolic link leads, relative to the same folder as `symlink`; `None` if it may lead out of that folder.
+pub fn symlink_target(symlink: &Path, target: &Path) -> Option<PathBuf> {
     let mut parts = target.components().filter(|part| *part != Component::CurDir).peekable();
-    let mut folder = link.parent()?;
+    let mut folder = symlink.parent()?;
     // Only at the start: after a name, which may be another link, `..` could lead anywhere.
     while parts.next_if_eq(&Component::ParentDir).is_some() {
         folder = folder.parent()?;

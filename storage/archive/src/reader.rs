@@ -39,7 +39,7 @@ pub struct Entry<'a> {
 pub enum Kind {
     File,
     Folder,
-    /// Its target can be anywhere: see [`link_target`](crate::link_target).
+    /// Its target can be anywhere: see [`symlink_target`](crate::symlink_target).
     Symlink(PathBuf),
     /// Another name for the entry with this path.
     HardLink(PathBuf),

@@ -32,7 +32,7 @@ pub struct LocalFile {
 enum Contents {
     None,
     Bytes(File),
-    Link(PathBuf),
+    Symlink(PathBuf),
 }
 
 impl LocalFile {
@@ -45,7 +45,7 @@ impl LocalFile {
             metadata = file.metadata()?;
             Contents::Bytes(file)
         } else if metadata.is_symlink() {
-            Contents::Link(fs::read_link(path)?)
+            Contents::Symlink(fs::read_link(path)?)
         } else {
             Contents::None
         };
@@ -79,7 +79,7 @@ impl LocalFile {
             headers.append_pax_extensions([(REPLACES, digest.to_string().as_bytes())])?;
         }
         match &self.contents {
-            Contents::Link(target) => headers.append_link(&mut self.header, name, target)?,
+            Contents::Symlink(target) => headers.append_link(&mut self.header, name, target)?,
             Contents::None | Contents::Bytes(_) => headers.append_data(&mut self.header, name, io::empty())?,
         }
         to.write_all(headers.get_ref())?;

@@ -34,13 +34,13 @@ impl Store {
         trees.map(|(manifest, _)| *manifest).collect()
     }
 
-    /// Calls `link` with a file that has the content of a blob and these attributes. If that is a copy, it calls `make_room` first,
+    /// Calls `hard_link` with a file that has the content of a blob and these attributes. If that is a copy, it calls `make_room` first,
     /// and returns the copy's size.
     pub(crate) fn place(
         &self,
         digest: Digest,
         wanted: Option<Attributes>,
-        link: impl FnOnce(&Path) -> Result<(), StoreError>,
+        hard_link: impl FnOnce(&Path) -> Result<(), StoreError>,
         make_room: impl FnOnce(u64) -> Result<(), StoreError>,
     ) -> Result<Option<u64>, StoreError> {
         let path = self.file(digest).ok_or(StoreError::UnknownBlob(digest))?;
@@ -54,7 +54,7 @@ impl Store {
             known.checked = Some(set_attributes(&blob, digest, wanted).during(ACTION, &path)?);
         }
         if found.nlink() == 1 || known.shows(&found, wanted) {
-            return link(&path).map(|()| None);
+            return hard_link(&path).map(|()| None);
         }
         drop(state);
 
@@ -65,7 +65,7 @@ impl Store {
             set_attributes(&copy, digest, wanted)?;
             copy.sync_all()
         });
-        let linked = copied.during(ACTION, &temporary).and_then(|()| link(&temporary));
+        let linked = copied.during(ACTION, &temporary).and_then(|()| hard_link(&temporary));
         let _ = fs::remove_file(&temporary);
         linked.map(|()| Some(found.len()))
     }

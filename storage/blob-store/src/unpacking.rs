@@ -81,9 +81,9 @@ impl Unpacking {
         let step = size.min(RESERVATION_STEP);
         match part {
             Part::File(name, _, attributes) => {
-                let link = |file: &Path| self.written(destination.link(file, name.as_ref()));
+                let hard_link = |file: &Path| self.written(destination.hard_link(file, name.as_ref()));
                 let copied =
-                    self.store.place(digest, *attributes, link, |bytes| self.count(0, bytes, 0, &make_room))?;
+                    self.store.place(digest, *attributes, hard_link, |bytes| self.count(0, bytes, 0, &make_room))?;
                 let mut progress = self.progress.lock();
                 progress.tree.blobs.extend(copied.is_none().then_some(digest));
                 progress.tree.attributes.extend(attributes.map(|attributes| (digest, attributes)));

@@ -26,7 +26,7 @@ pub(crate) fn add_custody(bytes: &[u8]) -> Result<Vec<u8>, String> {
     Ok(codec::encode(&(id, role, status, contract, resources, kept, devices, Custody::default())))
 }
 
-/// Turns version 8 into version 9, in which the data of a sale stays until its customer has upgraded too.
+/// Turns version 8 into version 9, in which the data of a sale stays until its borrower has upgraded too.
 pub(crate) fn await_upgrade(bytes: &[u8]) -> Result<Vec<u8>, String> {
     let mut allocation: Allocation = decode(&[bytes, &[0]].concat())?;
     allocation.awaits_upgrade = matches!(allocation.role, Role::Node { .. });

@@ -181,13 +181,13 @@ pub(crate) fn replicated_link(bytes: &[u8]) -> Result<Vec<u8>, String> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use federation::interconnect::PartnerLink;
+    use federation::interconnect::Relationship;
     use rear_proto::{Request, RequestMessage, Table, operator::Origin};
 
     use super::*;
 
     /// Returns the rewritten rows of one kind. The samples come from the two supernodes of the domain alpha, which has
-    /// founded a pool with beta and chem, has borrowed from lender, and has an HTTP partner.
+    /// founded a pool with beta and chem, has borrowed from provider, and has an HTTP partner.
     fn rows<T: DeserializeOwned>(key: &str) -> Vec<T> {
         let samples = include_str!("samples/interconnect.hex").lines().filter_map(|line| line.split_once(' '));
         let old =
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn partner_links_keep_their_pools_loans_and_certificates() {
-        let [beta, chem, lender, gamma]: [PartnerLink; 4] = rows("edge/").try_into().unwrap();
+        let [beta, chem, provider, gamma]: [Relationship; 4] = rows("edge/").try_into().unwrap();
         let ours = beta.statement();
         assert_eq!(Vec::from_iter(ours.federation_zones.values()), [&Origin::Federation]);
         assert!(ours.registered_for_federations.iter().eq(beta.theirs().unwrap().federation_zones.keys()));
@@ -207,10 +207,10 @@ mod tests {
         assert_eq!(Vec::from_iter(ours.introductions.named.iter().map(|(domain, _)| &domain.name)), ["chem", "lender"]);
         assert_eq!(chem.statement().introductions.pool_members.len(), 1);
 
-        assert_eq!((lender.has_ended_loan(), beta.has_ended_loan()), (true, false));
-        assert_eq!(lender.statement().follows, Some(BTreeSet::new()));
-        assert_eq!(lender.shares_all().unwrap().limit.cpu, "2".parse().unwrap());
-        assert_eq!(lender.shared().count(), 2);
+        assert_eq!((provider.has_ended_loan(), beta.has_ended_loan()), (true, false));
+        assert_eq!(provider.statement().follows, Some(BTreeSet::new()));
+        assert_eq!(provider.shares_all().unwrap().limit.cpu, "2".parse().unwrap());
+        assert_eq!(provider.shared().count(), 2);
 
         assert_eq!((gamma.written_name(), gamma.federator()), ("Gamma_East", None));
         assert_eq!(gamma.description().unwrap().operator.unwrap(), "Gamma");
@@ -231,7 +231,7 @@ mod tests {
         assert_eq!(Vec::from_iter(state.written_names.values()), ["Gamma_East"]);
         assert_eq!(Vec::from_iter(state.federation_shares.keys().map(|(zone, _)| zone)), [&state.zones[0].info.id]);
 
-        let links = rows::<PartnerLink>("edge/");
+        let links = rows::<Relationship>("edge/");
         state.dealings = links.iter().zip(&state.partners).map(|(link, partner)| link.replica(*partner)).collect();
         assert_eq!(state.dealings, rows::<PartnerLinkState>("keptdealing/"));
         RequestMessage { request: Request::Keeping(Box::new(state)), tell: false }.validate().unwrap();

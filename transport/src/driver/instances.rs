@@ -52,7 +52,7 @@ pub(crate) enum QueryResult {
 impl Driver {
     /// Queries over all connections of a peer which instance is there.
     pub(super) fn query_instances(&mut self, peer: NodeId) {
-        let of_peer = self.links.iter().filter(|(_, link)| link.peer == peer && !link.is_refused);
+        let of_peer = self.connections.iter().filter(|(_, entry)| entry.peer == peer && !entry.is_refused);
         let connections: Vec<ConnectionId> = of_peer.map(|(connection, _)| *connection).collect();
         if connections.len() < 2 {
             return self.release_streams(peer);
@@ -92,7 +92,7 @@ impl Driver {
 
     /// Compares a connection that has not identified its instance with the others, now that it responds to pings.
     pub(super) fn requery(&mut self, peer: NodeId, connection: ConnectionId) {
-        let is_open = self.links.get(&connection).is_some_and(|link| !link.has_answered && !link.is_refused);
+        let is_open = self.connections.get(&connection).is_some_and(|entry| !entry.has_answered && !entry.is_refused);
         let is_one_of_many = self.peers.get(&peer).is_some_and(|state| state.connections > 1 && state.query.is_none());
         if is_open && is_one_of_many {
             self.query_instances(peer);
@@ -119,9 +119,9 @@ impl Driver {
         match result {
             QueryResult::Answered { peer, query, answers } => {
                 for (connection, answer) in &answers {
-                    if let Some(link) = self.links.get_mut(connection).filter(|_| *answer != Answer::Silence) {
-                        link.has_answered = true;
-                        link.check.responded(Duration::ZERO);
+                    if let Some(entry) = self.connections.get_mut(connection).filter(|_| *answer != Answer::Silence) {
+                        entry.has_answered = true;
+                        entry.check.responded(Duration::ZERO);
                     }
                 }
                 self.compare(peer, &answers);
@@ -156,13 +156,13 @@ impl Driver {
                 Answer::Instance(status) => Some((*status, *connection)),
                 Answer::Unknown | Answer::Silence => None,
             })
-            .filter(|(_, connection)| self.links.get(connection).is_some_and(|link| !link.is_refused))
+            .filter(|(_, connection)| self.connections.get(connection).is_some_and(|entry| !entry.is_refused))
             .collect();
         instances.sort_unstable();
         self.close_probes(answers);
         let Some((oldest, over)) = instances.first().copied() else { return };
         let address = |driver: &Self, connection| {
-            driver.links.get(&connection).map(|link| link.address.to_string()).unwrap_or_default()
+            driver.connections.get(&connection).map(|entry| entry.address.to_string()).unwrap_or_default()
         };
         let kept = address(self, over);
         for (status, connection) in instances {
@@ -170,10 +170,10 @@ impl Driver {
                 continue;
             }
             let refused = address(self, connection);
-            if let Some(link) = self.links.get_mut(&connection) {
-                link.is_refused = true;
-                link.refusal.cancel();
-                self.book.forget(&peer, &link.address);
+            if let Some(entry) = self.connections.get_mut(&connection) {
+                entry.is_refused = true;
+                entry.refusal.cancel();
+                self.book.forget(&peer, &entry.address);
             }
             self.swarm.behaviour_mut().streams.exclude(&peer, connection);
             self.shared.sessions.forget(&peer);
@@ -200,10 +200,10 @@ impl Driver {
     fn close_probes(&mut self, answers: &[(ConnectionId, Answer)]) {
         let answer = |(_, answer): &(ConnectionId, Answer)| *answer != Answer::Silence;
         let mut left: Vec<_> = answers.iter().copied().filter(answer).collect();
-        left.retain(|(connection, _)| self.links.contains_key(connection));
+        left.retain(|(connection, _)| self.connections.contains_key(connection));
         left.sort_unstable_by_key(|(connection, _)| Reverse(*connection));
         for (connection, answer) in left.clone() {
-            let is_probe = self.links.get(&connection).is_some_and(|link| link.is_probe);
+            let is_probe = self.connections.get(&connection).is_some_and(|entry| entry.is_probe);
             let is_needless = |(other, response): &(ConnectionId, Answer)| {
                 *other != connection && (answer == Answer::Unknown || *response == answer)
             };
@@ -236,10 +236,10 @@ impl Driver {
         state.query = None;
         let held = std::mem::take(&mut state.held);
         let waiting = if state.is_hidden { Vec::new() } else { std::mem::take(&mut state.waiting) };
-        for link in self.links.values_mut().filter(|link| link.peer == peer) {
-            link.is_settled = true;
+        for entry in self.connections.values_mut().filter(|entry| entry.peer == peer) {
+            entry.is_settled = true;
             // A probe beside a late connection (`moves.rs`) carries the new streams from now on, so it must stay.
-            link.is_probe &= !self.introductions.is_supernode(&peer);
+            entry.is_probe &= !self.introductions.is_supernode(&peer);
         }
         for (connection, incoming) in held {
             self.handle_stream(connection, incoming);
@@ -252,11 +252,11 @@ impl Driver {
     /// Returns a stream if it may be handled now. Holds it back if its connection is not settled yet, and drops it if
     /// the instance is refused.
     pub(super) fn admit(&mut self, connection: ConnectionId, incoming: Incoming) -> Option<Incoming> {
-        let link = self.links.get(&connection)?;
-        if link.is_refused {
+        let entry = self.connections.get(&connection)?;
+        if entry.is_refused {
             return None;
         }
-        if link.is_settled {
+        if entry.is_settled {
             return Some(incoming);
         }
         let state = self.peers.get_mut(&incoming.peer)?;

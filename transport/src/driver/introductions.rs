@@ -212,20 +212,25 @@ impl Driver {
     }
 
     /// Returns whether a supernode can tell others over this connection how to dial this node.
-    fn can_introduce(&self, link: &Connection) -> bool {
-        let (Some(least), Some(seen)) = (self.shared.config.hole_punching, &link.seen_at) else { return false };
-        self.offers_relay(link) && circuits::can_be_punched(seen, least)
+    fn can_introduce(&self, connection: &Connection) -> bool {
+        let (Some(least), Some(seen)) = (self.shared.config.hole_punching, &connection.seen_at) else { return false };
+        self.offers_relay(connection) && circuits::can_be_punched(seen, least)
     }
 
-    fn offers_relay(&self, link: &Connection) -> bool {
-        link.relay.is_none() && (link.has_relay || self.relays.is_member(&link.peer))
+    fn offers_relay(&self, connection: &Connection) -> bool {
+        connection.relay.is_none() && (connection.has_relay || self.relays.is_member(&connection.peer))
     }
 
     /// Asks a supernode to pass on circuits of other members, if that can lead to holes.
     pub(super) fn reserve(&mut self, supernode: NodeId) {
         let is_wanted =
             self.introductions.supernodes.get(&supernode).is_some_and(|supernode| supernode.listener.is_none());
-        if is_wanted && self.links.values().any(|link| link.peer == supernode && self.can_introduce(link)) {
+        if is_wanted
+            && self
+                .connections
+                .values()
+                .any(|connection| connection.peer == supernode && self.can_introduce(connection))
+        {
             let listener = self.swarm.listen_on(circuits::through(&supernode)).ok();
             self.introductions.supernodes.entry(supernode).or_default().listener = listener;
         }
@@ -243,11 +248,13 @@ impl Driver {
 
     /// Returns whether a supernode with a relay is connected over the internet, but only by TCP: one lost packet lets TCP win a dial.
     pub(super) fn lacks_quic(&self, supernode: &NodeId) -> bool {
-        let links = || self.links.values().filter(|link| link.peer == *supernode);
-        let is_distant = |link: &Connection| self.offers_relay(link) && listen::reach(&link.address) == Reach::World;
+        let connections = || self.connections.values().filter(|connection| connection.peer == *supernode);
+        let is_distant = |connection: &Connection| {
+            self.offers_relay(connection) && listen::reach(&connection.address) == Reach::World
+        };
         self.shared.config.hole_punching.is_some()
-            && links().any(is_distant)
-            && !links().any(|link| is_quic(&link.address))
+            && connections().any(is_distant)
+            && !connections().any(|connection| is_quic(&connection.address))
     }
 
     fn dial_quic(&mut self, supernode: NodeId) {
@@ -286,8 +293,11 @@ impl Driver {
     /// Returns the addresses at which supernodes and the members of its pools see this node, if others can punch holes there.
     pub(super) fn candidates(&self) -> impl Iterator<Item = &Multiaddr> {
         let is_believed = |peer| self.introductions.is_supernode(peer) || self.relays.is_member(peer);
-        let fitting = self.links.values().filter(move |link| is_believed(&link.peer) && self.can_introduce(link));
-        fitting.filter_map(|link| link.seen_at.as_ref())
+        let fitting = self
+            .connections
+            .values()
+            .filter(move |connection| is_believed(&connection.peer) && self.can_introduce(connection));
+        fitting.filter_map(|connection| connection.seen_at.as_ref())
     }
 
     /// Tells DCUtR this node's public addresses. Identify would replace their ports by the listening ones,

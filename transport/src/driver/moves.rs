@@ -33,9 +33,9 @@ fn has_moved(old: &Multiaddr, new: &Multiaddr) -> bool {
 
 impl Driver {
     /// Returns whether a connection leads over the internet to a supernode of this domain.
-    fn leads_out(&self, link: &Connection) -> bool {
-        let is_public = link.seen_at.as_ref().is_some_and(|seen| listen::reach(seen) == Reach::World);
-        is_public && link.dialled && self.introductions.is_supernode(&link.peer)
+    fn leads_out(&self, connection: &Connection) -> bool {
+        let is_public = connection.seen_at.as_ref().is_some_and(|seen| listen::reach(seen) == Reach::World);
+        is_public && connection.dialled && self.introductions.is_supernode(&connection.peer)
     }
 
     /// Returns whether any connection may need checks.
@@ -45,8 +45,12 @@ impl Driver {
 
     pub(super) fn check_connections(&mut self) {
         let is_own = |seen: &Multiaddr| self.swarm.listeners().any(|own| listen::ip(own) == listen::ip(seen));
-        let is_due = |link: &Connection| self.leads_out(link) && !link.seen_at.as_ref().is_some_and(is_own);
-        let due = self.links.iter().filter(|(_, link)| is_due(link)).map(|(id, link)| (*id, link.peer, link.check));
+        let is_due = |entry: &Connection| self.leads_out(entry) && !entry.seen_at.as_ref().is_some_and(is_own);
+        let due = self
+            .connections
+            .iter()
+            .filter(|(_, entry)| is_due(entry))
+            .map(|(id, entry)| (*id, entry.peer, entry.check));
         for (connection, peer, check) in due.collect::<Vec<_>>() {
             let patience = match check {
                 Check::Idle(patience) => patience,
@@ -58,7 +62,7 @@ impl Driver {
                 }
             };
             let Some(answer) = self.send_instance_message(peer, connection, Message::Query) else { continue };
-            self.links.entry(connection).and_modify(|link| link.check = Check::Open);
+            self.connections.entry(connection).and_modify(|entry| entry.check = Check::Open);
             let results = self.query_results.0.clone();
             self.serving.spawn(async move {
                 let check = match timeout(patience, answer).await {
@@ -71,7 +75,7 @@ impl Driver {
     }
 
     pub(super) fn handle_checked(&mut self, connection: ConnectionId, check: Check) {
-        self.links.entry(connection).and_modify(|link| link.check = check);
+        self.connections.entry(connection).and_modify(|entry| entry.check = check);
         if check == Check::Late {
             self.dial_beside(connection);
         }
@@ -79,8 +83,16 @@ impl Driver {
 
     /// Opens a second connection to the address of a late one. New streams take it, unless both respond at once.
     fn dial_beside(&mut self, late: ConnectionId) {
-        let Some((peer, address)) = self.links.get(&late).map(|link| (link.peer, link.address.clone())) else { return };
-        let has_newer = self.links.range(late..).skip(1).any(|(_, link)| link.peer == peer && link.address == address);
+        let Some((peer, address)) =
+            self.connections.get(&late).map(|connection| (connection.peer, connection.address.clone()))
+        else {
+            return;
+        };
+        let has_newer = self
+            .connections
+            .range(late..)
+            .skip(1)
+            .any(|(_, connection)| connection.peer == peer && connection.address == address);
         // Beyond this, `make_room` would close a connection that may only be congested.
         let has_room = self.connections_with(&peer) < self.shared.config.limits.connections_per_peer / 2;
         if has_room && !has_newer && !self.is_dialling(&peer) {
@@ -90,9 +102,10 @@ impl Driver {
 
     /// Compares the address at which a supernode sees a connection with those of its late connections.
     pub(super) fn notice_move(&mut self, connection: ConnectionId) {
-        let Some(new) = self.links.get(&connection).filter(|link| self.leads_out(link)) else { return };
+        let Some(new) = self.connections.get(&connection).filter(|entry| self.leads_out(entry)) else { return };
         let Some(seen) = new.seen_at.clone() else { return };
-        let late = self.links.range(..connection).filter(|(_, old)| old.peer == new.peer && old.check == Check::Late);
+        let late =
+            self.connections.range(..connection).filter(|(_, old)| old.peer == new.peer && old.check == Check::Late);
         let old = late.filter_map(|(_, old)| old.seen_at.as_ref()).find(|old| has_moved(old, &seen));
         if let Some(old) = old.and_then(listen::ip) {
             tracing::info!(address = %seen, "this node has a new public address, and is reconnecting to its peers");
@@ -102,11 +115,11 @@ impl Driver {
 
     /// Closes the connections that peers see at a former address.
     fn close_from(&mut self, old: IpAddr) {
-        let is_lost = |link: &Connection| link.seen_at.as_ref().and_then(listen::ip) == Some(old);
+        let is_lost = |entry: &Connection| entry.seen_at.as_ref().and_then(listen::ip) == Some(old);
         let mut lost = BTreeSet::new();
-        for (connection, link) in self.links.iter().filter(|(_, link)| is_lost(link)) {
+        for (connection, entry) in self.connections.iter().filter(|(_, entry)| is_lost(entry)) {
             self.swarm.close_connection(*connection);
-            lost.insert(link.peer);
+            lost.insert(entry.peer);
         }
         self.introductions.moved(lost);
     }

@@ -131,11 +131,11 @@ impl Driver {
     /// Stores the address at which a peer sees this node. The application asks peers for everything else, and decides whether to
     /// believe it.
     fn handle_identified(&mut self, connection: ConnectionId, info: identify::Info) {
-        if let Some(link) = self.links.get_mut(&connection).filter(|link| link.relay.is_none()) {
+        if let Some(entry) = self.connections.get_mut(&connection).filter(|entry| entry.relay.is_none()) {
             self.is_seen_in_public |= listen::reach(&info.observed_addr) == Reach::World;
-            link.has_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
-            link.seen_at = Some(info.observed_addr);
-            let peer = link.peer;
+            entry.has_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
+            entry.seen_at = Some(info.observed_addr);
+            let peer = entry.peer;
             self.notice_move(connection);
             if self.introductions.is_supernode(&peer) || self.relays.is_member(&peer) {
                 self.offer_candidates();
@@ -146,7 +146,7 @@ impl Driver {
 
     /// Returns the number of connections with a peer, without circuits.
     pub(super) fn connections_with(&self, peer: &NodeId) -> u32 {
-        self.links.values().filter(|link| link.peer == *peer).map(|_| 1).sum()
+        self.connections.values().filter(|connection| connection.peer == *peer).map(|_| 1).sum()
     }
 
     fn handle_connected(&mut self, peer: NodeId, connection: ConnectionId, endpoint: &ConnectedPoint) {
@@ -190,7 +190,7 @@ impl Driver {
         state.is_trusted.store(self.trusted.contains(&peer), Ordering::Relaxed);
         // New streams use the newest connection.
         self.shared.sessions.forget(&peer);
-        let link = Connection {
+        let entry = Connection {
             peer,
             dialled,
             timeout: Some(timer),
@@ -207,7 +207,7 @@ impl Driver {
             is_refused: false,
             refusal: CancellationToken::new(),
         };
-        self.links.insert(connection, link);
+        self.connections.insert(connection, entry);
         self.redials.reached(&Target::Peer(peer));
         self.path_opened(peer, relay.is_some(), dialled);
         self.make_room(peer);
@@ -248,8 +248,12 @@ impl Driver {
     /// long. They must not lock it out.
     fn make_room(&mut self, peer: NodeId) {
         let most = (self.shared.config.limits.connections_per_peer / 2).max(1) as usize;
-        let of_peer: Vec<_> =
-            self.links.iter().filter(|(_, link)| link.peer == peer).map(|(connection, _)| *connection).collect();
+        let of_peer: Vec<_> = self
+            .connections
+            .iter()
+            .filter(|(_, entry)| entry.peer == peer)
+            .map(|(connection, _)| *connection)
+            .collect();
         for connection in &of_peer[..of_peer.len().saturating_sub(most)] {
             self.swarm.close_connection(*connection);
         }
@@ -258,13 +262,14 @@ impl Driver {
     /// Closes connections of untrusted peers if there are too many: the oldest of the address with the most. Keys are free, so a party
     /// with many keys must not lock out trusted peers, nor other untrusted ones, which may be new nodes.
     fn limit_untrusted(&mut self) {
-        let is_untrusted = |link: &Connection| !link.dialled && !self.trusted.contains(&link.peer);
+        let is_untrusted = |entry: &Connection| !entry.dialled && !self.trusted.contains(&entry.peer);
         let mut newer = BTreeMap::<_, usize>::new();
-        let untrusted = self.links.iter().rev().filter(|(_, link)| is_untrusted(link)).map(|(connection, link)| {
-            let of_origin = newer.entry(listen::ip(&link.address).map(Origin::of)).or_default();
-            *of_origin += 1;
-            (*of_origin, *connection)
-        });
+        let untrusted =
+            self.connections.iter().rev().filter(|(_, entry)| is_untrusted(entry)).map(|(connection, entry)| {
+                let of_origin = newer.entry(listen::ip(&entry.address).map(Origin::of)).or_default();
+                *of_origin += 1;
+                (*of_origin, *connection)
+            });
         let mut untrusted: Vec<_> = untrusted.collect();
         // The newest connection of each address comes first, then the second newest of each, and so on.
         untrusted.sort_by_key(|(of_origin, _)| *of_origin);
@@ -274,7 +279,7 @@ impl Driver {
     }
 
     fn handle_disconnected(&mut self, peer_id: &PeerId, connection: ConnectionId) {
-        if let Some(timer) = self.links.remove(&connection).and_then(|link| link.timeout) {
+        if let Some(timer) = self.connections.remove(&connection).and_then(|entry| entry.timeout) {
             self.silences.try_remove(&timer);
         }
         let Some(peer) = id::node(peer_id) else { return };
@@ -306,19 +311,19 @@ impl Driver {
     }
 
     fn handle_ping(&mut self, event: &ping::Event) {
-        if !self.links.contains_key(&event.connection) {
+        if !self.connections.contains_key(&event.connection) {
             return; // A circuit says nothing about the direct path.
         }
         match &event.result {
             Ok(round_trip) => {
                 let silence_timeout = self.shared.config.silence_timeout().to_std();
                 // If the timer has just expired, the connection is closing already.
-                let timer = self.links.get(&event.connection).and_then(|link| link.timeout.as_ref());
+                let timer = self.connections.get(&event.connection).and_then(|connection| connection.timeout.as_ref());
                 if let Some(timer) = timer {
                     self.silences.reset(timer, silence_timeout);
                 }
-                if let Some(link) = self.links.get_mut(&event.connection) {
-                    link.check.responded(*round_trip);
+                if let Some(connection) = self.connections.get_mut(&event.connection) {
+                    connection.check.responded(*round_trip);
                 }
                 if let Some(peer) = id::node(&event.peer)
                     && self.peers.get(&peer).is_some_and(|state| !state.is_hidden)
@@ -326,7 +331,8 @@ impl Driver {
                     self.requery(peer, event.connection);
                     let millis = round_trip.as_micros().div_ceil(1000);
                     let span = Span::millis(u64::try_from(millis).unwrap_or(u64::MAX));
-                    let is_relayed = self.links.get(&event.connection).is_some_and(|link| link.relay.is_some());
+                    let is_relayed =
+                        self.connections.get(&event.connection).is_some_and(|connection| connection.relay.is_some());
                     if !is_relayed || !self.is_direct(&peer) {
                         self.outbox.try_send_event(Event::RoundTrip { peer, span });
                     }
@@ -344,8 +350,8 @@ impl Driver {
 
     pub(super) fn handle_silence(&mut self, connection: ConnectionId) {
         tracing::debug!(%connection, "closing connection: no ping returned in time");
-        if let Some(link) = self.links.get_mut(&connection) {
-            link.timeout = None;
+        if let Some(entry) = self.connections.get_mut(&connection) {
+            entry.timeout = None;
         }
         self.swarm.close_connection(connection);
     }
@@ -369,7 +375,7 @@ impl Driver {
             StreamKind::Instance => {}
             StreamKind::Reach => {
                 let permit = self.reach_tests.clone().try_acquire_owned();
-                let address = self.links.get(&connection).map(|link| link.address.clone());
+                let address = self.connections.get(&connection).map(|entry| entry.address.clone());
                 let (Ok(permit), Some(address), true) = (permit, address, self.trusted.contains(&peer)) else {
                     return tracing::debug!(%peer, "refused to test the peer's addresses");
                 };
@@ -380,7 +386,7 @@ impl Driver {
                 });
             }
             StreamKind::Session => {
-                let refusal = self.links.get(&connection).map(|link| link.refusal.clone()).unwrap_or_default();
+                let refusal = self.connections.get(&connection).map(|entry| entry.refusal.clone()).unwrap_or_default();
                 let (Ok(permit), Some(queue)) = (state.sessions.clone().try_acquire_owned(), self.outbox.queue())
                 else {
                     return tracing::debug!(%peer, "refused a session: too many are open");

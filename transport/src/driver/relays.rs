@@ -121,9 +121,9 @@ impl Driver {
 
     /// Closes the relayed connections whose peer or relay is no member.
     fn close_foreign_relays(&mut self) {
-        for (connection, link) in &self.links {
+        for (connection, entry) in &self.connections {
             let pool = &self.shared.pool;
-            if link.relay.is_some_and(|relay| !pool.contains(&relay) || !pool.contains(&link.peer)) {
+            if entry.relay.is_some_and(|relay| !pool.contains(&relay) || !pool.contains(&entry.peer)) {
                 self.swarm.close_connection(*connection);
             }
         }
@@ -142,20 +142,20 @@ impl Driver {
     }
 
     pub(super) fn is_direct(&self, peer: &NodeId) -> bool {
-        self.links.values().any(|link| link.peer == *peer && link.relay.is_none())
+        self.connections.values().any(|connection| connection.peer == *peer && connection.relay.is_none())
     }
 
     /// Returns the relay of a peer that has no direct connection.
     pub(super) fn relay_of(&self, peer: &NodeId) -> Option<NodeId> {
-        self.links.values().rfind(|link| link.peer == *peer)?.relay.filter(|_| !self.is_direct(peer))
+        self.connections.values().rfind(|connection| connection.peer == *peer)?.relay.filter(|_| !self.is_direct(peer))
     }
 
     /// Chooses among a peer's connections that have just responded: a direct one, or else the one that the smaller key has dialled.
     /// Both ends must choose the same relayed one, since each closes the others.
     pub(super) fn choose_path(&mut self, peer: NodeId, responded: impl Iterator<Item = ConnectionId>) {
-        let links = responded.filter_map(|connection| self.links.get_key_value(&connection));
-        let rank = |link: &Connection| (link.relay.is_none(), link.dialled == (self.shared.id < peer));
-        let best = links.filter(|(_, link)| !link.is_refused).max_by_key(|(id, link)| (rank(link), **id));
+        let connections = responded.filter_map(|connection| self.connections.get_key_value(&connection));
+        let rank = |entry: &Connection| (entry.relay.is_none(), entry.dialled == (self.shared.id < peer));
+        let best = connections.filter(|(_, entry)| !entry.is_refused).max_by_key(|(id, entry)| (rank(entry), **id));
         if let Some((best, _)) = best {
             self.swarm.behaviour_mut().streams.prefer(&peer, *best);
         }
@@ -214,7 +214,9 @@ impl Driver {
         }
         // Members that this node could dial come first, as the peer probably can too. Chance spreads the load among them.
         let mut ranks = BTreeMap::new();
-        for Connection { peer: relay, dialled, .. } in self.links.values().filter(|link| link.relay.is_none()) {
+        for Connection { peer: relay, dialled, .. } in
+            self.connections.values().filter(|connection| connection.relay.is_none())
+        {
             if self.relays.is_member(relay) && self.incompatible(relay).is_none() {
                 ranks.entry(*relay).or_insert((false, self.relays.chance.number())).0 |= dialled;
             }

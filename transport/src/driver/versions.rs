@@ -32,18 +32,18 @@ impl Speaks {
 impl Driver {
     /// Notes which protocol a peer speaks over a connection, or over a circuit.
     pub(super) fn note_protocol(&mut self, peer: NodeId, connection: ConnectionId, other: Option<Incompatible>) {
-        let Some(link) = self.links.get_mut(&connection) else {
+        let Some(entry) = self.connections.get_mut(&connection) else {
             if !self.is_connected(&peer) {
                 self.record_protocol(peer, other);
             }
             return;
         };
         let speaks = other.map_or(Speaks::Same, Speaks::Other);
-        if link.speaks != speaks {
+        if entry.speaks != speaks {
             if speaks != Speaks::Same {
                 self.swarm.behaviour_mut().streams.exclude(&peer, connection);
             }
-            link.speaks = speaks;
+            entry.speaks = speaks;
             self.review_protocol(peer);
         }
     }
@@ -51,18 +51,18 @@ impl Driver {
     /// Decides whether a connected peer is compatible. One connection is enough, since others may lead to a dead instance.
     pub(super) fn review_protocol(&mut self, peer: NodeId) {
         let Some(state) = self.peers.get_mut(&peer) else { return };
-        let links = || self.links.values().rev().filter(|link| link.peer == peer);
-        if let Some(link) = links().find(|link| link.speaks == Speaks::Same) {
+        let connections = || self.connections.values().rev().filter(|connection| connection.peer == peer);
+        if let Some(connection) = connections().find(|connection| connection.speaks == Speaks::Same) {
             if std::mem::take(&mut state.is_hidden) {
                 let is_queried = state.query.is_some();
-                let dialled = link.dialled && link.relay.is_none();
-                self.outbox.send_event(Event::Connected { peer, address: link.address.to_string(), dialled });
+                let dialled = connection.dialled && connection.relay.is_none();
+                self.outbox.send_event(Event::Connected { peer, address: connection.address.to_string(), dialled });
                 self.record_protocol(peer, None);
                 if !is_queried {
                     self.release_streams(peer);
                 }
             }
-        } else if let Some(other) = links().find_map(|link| link.speaks.other()).cloned() {
+        } else if let Some(other) = connections().find_map(|connection| connection.speaks.other()).cloned() {
             let was_hidden = std::mem::replace(&mut state.is_hidden, true);
             self.record_protocol(peer, Some(other.clone()));
             if !was_hidden {
@@ -76,7 +76,11 @@ impl Driver {
     /// Returns what a peer runs, if it is connected, and only with another protocol.
     pub(super) fn incompatible(&self, peer: &NodeId) -> Option<Incompatible> {
         self.peers.get(peer).filter(|state| state.is_hidden)?;
-        let others = self.links.values().filter(|link| link.peer == *peer).map(|link| link.speaks.other());
+        let others = self
+            .connections
+            .values()
+            .filter(|connection| connection.peer == *peer)
+            .map(|connection| connection.speaks.other());
         others.collect::<Option<Vec<_>>>()?.pop().cloned()
     }
 

@@ -49,9 +49,9 @@ pub(crate) struct HostedAllocation {
     pub(crate) budget: Option<StorageBudget>,
     /// The use of the storage budget, as last reported to REAR.
     pub(crate) occupied: Option<DiskUse>,
-    /// The versions of the customer's Undeploys, by name. A Deploy with an earlier version comes too late.
+    /// The versions of the borrower's Undeploys, by name. A Deploy with an earlier version comes too late.
     undeploy_versions: BTreeMap<String, Epoch>,
-    /// The ends of the logs that the customer's Undeploys have asked for, by name, the oldest first. They stay until the
+    /// The ends of the logs that the borrower's Undeploys have asked for, by name, the oldest first. They stay until the
     /// workload starts again, because a response may be lost.
     pub(super) stopped_logs: Vec<(String, Vec<LogLine>)>,
 }
@@ -63,21 +63,21 @@ kernel::rebase!(HostedAllocation: clearing, workloads);
 pub(crate) enum AllocationUser {
     /// This node itself.
     Own,
-    /// A customer.
+    /// A borrower.
     Tenant(Box<Tenant>),
 }
 
-/// A customer, and its partition.
+/// A borrower, and its partition.
 #[derive(Debug)]
 pub(crate) struct Tenant {
     pub(crate) contract: ContractId,
-    pub(crate) customer: NodeId,
+    pub(crate) borrower: NodeId,
     pub(crate) partition: Resources,
     /// Whether its workloads run for another domain, which must not learn this node's identity.
     pub(crate) abroad: bool,
     /// The notice period in the contract; `None` if the contract is firm, so that its workloads can't be preempted.
     pub(crate) notice_period: Option<Span>,
-    /// What happens to the customer's data after the contract.
+    /// What happens to the borrower's data after the contract.
     pub(crate) terms: DataTerms,
     /// Whether REAR has activated the allocation.
     pub(crate) open: bool,
@@ -100,7 +100,7 @@ kernel::rebase!(ClearingState: since);
 pub(crate) enum WorkerHold {
     /// The worker may still be running a task.
     Finishing,
-    /// The worker has no running task, and its customer has fetched the results or is away.
+    /// The worker has no running task, and its borrower has fetched the results or is away.
     Idle,
 }
 
@@ -128,9 +128,9 @@ pub(crate) struct HostedWorkload {
     pub(crate) drops_containers: bool,
     pub(crate) data: HostedData,
     pub(crate) hold: Option<WorkerHold>,
-    /// Whether the customer has yet to confirm the latest status.
+    /// Whether the borrower has yet to confirm the latest status.
     pub(crate) unconfirmed: bool,
-    /// The tries to report the latest status to the customer.
+    /// The tries to report the latest status to the borrower.
     pub(crate) push: Tries,
     /// The replica's request, if the workload is one of this node's own.
     pub(crate) request: Option<kernel::RequestId>,
@@ -170,12 +170,12 @@ impl HostedAllocation {
         }
     }
 
-    /// Returns the customer's contract, if there is one.
+    /// Returns the borrower's contract, if there is one.
     pub(crate) fn contract(&self) -> Option<ContractId> {
         Some(self.tenant()?.contract)
     }
 
-    /// Returns the customer's partition, if there is one.
+    /// Returns the borrower's partition, if there is one.
     pub(crate) fn partition(&self) -> Option<Resources> {
         Some(self.tenant()?.partition)
     }
@@ -244,7 +244,7 @@ impl HostedAllocation {
 }
 
 impl HostedWorkload {
-    /// Returns whether the workload may leave something that its customer can use again: files, or an account.
+    /// Returns whether the workload may leave something that its borrower can use again: files, or an account.
     pub(crate) fn may_have_data(&self) -> bool {
         let HostedData { options, volumes, .. } = &self.data;
         options.lifetimes == Lifetimes::Docker || !volumes.is_empty() || declares_data(&self.workload)

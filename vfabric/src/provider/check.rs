@@ -1,4 +1,4 @@
-//! Checks of a customer's workload, before it uses any resources.
+//! Checks of a borrower's workload, before it uses any resources.
 
 use kernel::{Resource, Resources};
 use manager_messages::{Deployment, Program};

@@ -47,7 +47,7 @@ impl Provider {
             if let Some(request) = own_request {
                 replicas.report_data(cx, request, data);
             } else if has_status {
-                // A customer only learns about the data together with a status.
+                // A borrower only learns about the data together with a status.
                 self.report_status(cx, instance, false);
             }
         }
@@ -142,7 +142,7 @@ impl Provider {
         hosted.adjust(cx, allocation);
     }
 
-    /// Returns the storage budget of an instance, if its customer has a limit.
+    /// Returns the storage budget of an instance, if its borrower has a limit.
     pub fn budget_of(&self, instance: &Instance) -> Option<StorageBudget> {
         self.hosted_allocations.get(&instance.allocation)?.budget
     }

@@ -148,14 +148,14 @@ impl Provider {
     /// Undeploy has these lines too, but it may never arrive.
     pub(crate) fn keep_unread_log(&mut self, instance: &Instance, lines: Vec<LogLine>) {
         let is_preempted = self.notices.contains_key(&instance.allocation);
-        let is_for_customer =
+        let is_for_borrower =
             self.hosted_allocations.get(&instance.allocation).is_some_and(|allocation| allocation.tenant().is_some());
         let Some(hosted) = self.hosted(instance) else { return };
         if hosted.stopping.is_none() || lines.is_empty() {
             return;
         }
         if hosted.keep < Keep::All {
-            if hosted.keep == Keep::Wanted && is_for_customer && !hosted.log.is_closed() {
+            if hosted.keep == Keep::Wanted && is_for_borrower && !hosted.log.is_closed() {
                 hosted.data.unread_log = Part::END.of(lines);
             }
             return;

@@ -1,4 +1,4 @@
-//! Tells customers that the owner of this machine has evicted their workloads, and refuses to start those workloads
+//! Tells borrowers that the owner of this machine has evicted their workloads, and refuses to start those workloads
 //! again.
 //!
 //! A workload that must not start is *barred*. An evicted workload may return under another contract, where it is
@@ -38,7 +38,7 @@ impl Provider {
         self.bars.entry(id).or_default().some = workloads;
     }
 
-    /// Bars all workloads from an allocation, and tells its customer of the eviction.
+    /// Bars all workloads from an allocation, and tells its borrower of the eviction.
     pub(crate) fn announce_eviction(
         &mut self,
         cx: &mut Context<'_>,
@@ -53,7 +53,7 @@ impl Provider {
         let reason = Reason::new(Cause::Lost, refusal.text());
         self.bars.entry(id).or_default().all = Some(refusal);
 
-        // From here on, every status report to the customer carries the eviction.
+        // From here on, every status report to the borrower carries the eviction.
         let workloads: Vec<_> =
             self.workloads_on(id).map(|(instance, hosted)| (instance, hosted.fails_if_stopped())).collect();
         for (instance, fails_if_stopped) in workloads {
@@ -65,7 +65,7 @@ impl Provider {
         }
     }
 
-    /// Returns the explanation for the customer, if an allocation is being evicted.
+    /// Returns the explanation for the borrower, if an allocation is being evicted.
     pub(super) fn eviction(&self, id: AllocationId) -> Option<&Refusal> {
         self.bars.get(&id)?.all.as_ref()
     }

@@ -67,7 +67,7 @@ impl Provider {
                 return Err(Refusal::new(Code::KeyReused, text));
             }
 
-            // The same workload is already running, or has ended. Tell the consumer what is known about it.
+            // The same workload is already running, or has ended. Tell the borrower what is known about it.
             hosted.request = Some(request);
             let last_lines = match &hosted.log {
                 LogTail::Read(lines) => Some(lines.clone()),
@@ -161,10 +161,10 @@ impl Provider {
         // The runtime's new log begins with these lines.
         hosted.data.unread_log.clear();
         let has_ended = status.is_final();
-        // A worker ends by itself only when it has no tasks, and its customer is away.
+        // A worker ends by itself only when it has no tasks, and its borrower is away.
         let is_idle = status == Status::Succeeded && hosted.request.is_none() && hosted.workload.has_worker();
         if has_ended {
-            // A consumer on another node reads the whole log itself, so only the end is kept for a customer.
+            // A borrower on another node reads the whole log itself, so only the end is kept for it.
             let part = if hosted.request.is_some() { Part::ALL } else { Part::END };
             hosted.log = LogTail::Reading(TailReader::new(part));
         }
@@ -225,7 +225,7 @@ impl Provider {
     /// Handles the runtime's report that an instance is gone. `waiting` are this node's own replicas that wait for the
     /// instance to stop.
     ///
-    /// Returns whether the instance was removed. If so, the caller tells the consumer, and then calls
+    /// Returns whether the instance was removed. If so, the caller tells the borrower, and then calls
     /// [`Self::continue_making_room`].
     pub(crate) fn instance_gone(
         &mut self,
@@ -352,7 +352,7 @@ impl Provider {
         let is_own = matches!(hosted_allocation.user, AllocationUser::Own);
         let is_clearing = hosted_allocation.clearing.is_some();
         let is_empty = hosted_allocation.workloads.is_empty() || (is_clearing && Bug::SayGoneEarly.is_active());
-        // A customer's allocation is needed even while it is empty, because it represents the peering.
+        // A borrower's allocation is needed even while it is empty, because it represents the peering.
         let is_removable = is_own || is_clearing;
         if !is_empty || !is_removable {
             return;

@@ -31,16 +31,16 @@ const LINE: usize = 32;
 pub(crate) enum Reader {
     /// The operator.
     Own(Ticket),
-    /// A customer, under a contract.
-    Customer(Ticket, ContractId),
+    /// A borrower, under a contract.
+    Borrower(Ticket, ContractId),
     /// This manager, for the last lines of an instance that has ended.
     LastLines(Instance),
 }
 
 impl Reader {
-    /// Returns whether the reader is the customer of this contract.
+    /// Returns whether the reader is the borrower of this contract.
     fn is_under(&self, contract: ContractId) -> bool {
-        matches!(self, Self::Customer(_, own_contract) if *own_contract == contract)
+        matches!(self, Self::Borrower(_, own_contract) if *own_contract == contract)
     }
 }
 
@@ -67,7 +67,7 @@ impl Provider {
         cx.emit(Effect::Runtime(RuntimeCommand::ReadLogs { inquiry, instance, from, wait }));
     }
 
-    /// Handles a customer's request for lines.
+    /// Handles a borrower's request for lines.
     pub(crate) fn serve_logs(
         &mut self,
         cx: &mut Context<'_>,
@@ -100,7 +100,7 @@ impl Provider {
         }
 
         let wait = wait.min(self.config.longest_wait);
-        let reader = Reader::Customer(ticket, contract);
+        let reader = Reader::Borrower(ticket, contract);
         if let Some(next) = end_of_stored_log {
             // No line will come. The response still waits, because a client that follows the log sends its next
             // request at once.
@@ -124,7 +124,7 @@ impl Provider {
     ) {
         match self.log_readers.remove(&inquiry) {
             Some(Reader::Own(ticket)) => cx.emit(Effect::Respond { ticket, result: Ok((lines, next)) }),
-            Some(Reader::Customer(ticket, _)) => {
+            Some(Reader::Borrower(ticket, _)) => {
                 let (lines, next) = cut(lines, next);
                 cx.respond(ticket, FabricResponse::Logs { lines, next });
             }
@@ -133,7 +133,7 @@ impl Provider {
         }
     }
 
-    /// Prepares to answer a customer's Undeploy with the end of the workload's log.
+    /// Prepares to answer a borrower's Undeploy with the end of the workload's log.
     pub(crate) fn expect_stopped_log(&mut self, contract: ContractId, workload: &str) -> Result<(), Refusal> {
         let allocation = self.open_allocation(contract)?;
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
@@ -147,7 +147,7 @@ impl Provider {
         Ok(())
     }
 
-    /// Keeps the end of a stopped instance's log, if its customer has asked for it.
+    /// Keeps the end of a stopped instance's log, if its borrower has asked for it.
     pub(crate) fn keep_stopped_log(&mut self, instance: &Instance, lines: &[LogLine]) {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
         let log = hosted_allocation.stopped_logs.iter_mut().find(|(name, _)| *name == instance.workload);
@@ -172,10 +172,10 @@ impl Provider {
         FabricResponse::Undeployed(left)
     }
 
-    /// Refuses a customer's pending log requests when its contract has ended.
+    /// Refuses a borrower's pending log requests when its contract has ended.
     pub(crate) fn forget_followers(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         for (_, reader) in self.log_readers.extract_if(.., |_, reader| reader.is_under(contract)) {
-            if let Reader::Customer(ticket, _) = reader {
+            if let Reader::Borrower(ticket, _) = reader {
                 cx.refuse(ticket, Code::Closed, format!("contract {contract} has ended"));
             }
         }

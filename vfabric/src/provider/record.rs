@@ -25,9 +25,9 @@ pub(crate) struct WorkloadRecord {
     pub(crate) lines: Vec<LogLine>,
     /// The bytes of the workload's data on this node, as far as they are known; `None` if it has no data.
     pub(crate) data: Option<u64>,
-    /// Whether the consumer has stopped the workload, so that only its data matters.
+    /// Whether the borrower has stopped the workload, so that only its data matters.
     pub(crate) is_stopped: bool,
-    /// Whether the consumer has stopped the workload, but means to come back to its data.
+    /// Whether the borrower has stopped the workload, but means to come back to its data.
     pub(crate) is_paused: bool,
     /// The persistent volumes that the workload has had, by the runtime's names for them.
     pub(crate) volumes: BTreeSet<String>,

@@ -1,11 +1,11 @@
-//! Tells consumers that this node has restarted.
+//! Tells borrowers that this node has restarted.
 //!
-//! A provider that has restarted knows no peerings. A consumer with a direct connection notices the restart, but a
-//! consumer behind a relay would find out only at its next check of the peering. So the provider sends each consumer a
+//! A provider that has restarted knows no peerings. A borrower with a direct connection notices the restart, but a
+//! borrower behind a relay would find out only at its next check of the peering. So the provider sends each borrower a
 //! *restart notice* through the contract's channel.
 //!
 //! ```text
-//!  restart ─► notice after a delay, with retries ─┬─ the consumer confirms, or requests its peering ─► done
+//!  restart ─► notice after a delay, with retries ─┬─ the borrower confirms, or requests its peering ─► done
 //!                  ▲                              └─ the contract ends ──────────────────────────────► done
 //!                  └── the neighbour can be reached again
 //! ```
@@ -22,7 +22,7 @@ use crate::{
     timers::{Timer, Tries},
 };
 
-/// The contracts whose customers have yet to learn that this node restarted.
+/// The contracts whose borrowers have yet to learn that this node restarted.
 #[derive(Debug)]
 pub(crate) struct RestartNotices {
     config: Config,
@@ -32,7 +32,7 @@ pub(crate) struct RestartNotices {
 #[derive(Debug)]
 struct RestartNotice {
     /// The other party of the contract.
-    customer: NodeId,
+    borrower: NodeId,
     attempt: Tries,
 }
 
@@ -41,9 +41,9 @@ impl RestartNotices {
         Self { config, notices: BTreeMap::new() }
     }
 
-    pub(super) fn schedule(&mut self, cx: &mut Context<'_>, contract: ContractId, customer: NodeId) {
-        self.notices.insert(contract, RestartNotice { customer, attempt: Tries::default() });
-        // Wait before the first notice. Consumers that see this node reconnect request their peerings within this
+    pub(super) fn schedule(&mut self, cx: &mut Context<'_>, contract: ContractId, borrower: NodeId) {
+        self.notices.insert(contract, RestartNotice { borrower, attempt: Tries::default() });
+        // Wait before the first notice. Borrowers that see this node reconnect request their peerings within this
         // delay, and then need no notice.
         self.delay(cx, contract);
     }
@@ -66,7 +66,7 @@ impl RestartNotices {
     pub(crate) fn handle_response(&mut self, cx: &mut Context<'_>, contract: ContractId, result: &RequestResult) {
         match result {
             RequestResult::Answer(..) => self.stop(cx, contract),
-            // The consumer, or a relay in between, may have restarted too. Retries go on for as long as the contract
+            // The borrower, or a relay in between, may have restarted too. Retries go on for as long as the contract
             // lives.
             RequestResult::Refused(_) | RequestResult::NoResponse(_) => self.delay(cx, contract),
         }
@@ -78,9 +78,9 @@ impl RestartNotices {
         cx.timers.set(Timer::RestartNotice(contract), cx.now + wait);
     }
 
-    /// Starts the notices afresh that go to a node that can be reached again, or to consumers behind that node.
+    /// Starts the notices afresh that go to a node that can be reached again, or to borrowers behind that node.
     pub(super) fn repeat(&mut self, cx: &mut Context<'_>, node: NodeId) {
-        for (contract, notice) in self.notices.iter_mut().filter(|(_, notice)| notice.customer == node) {
+        for (contract, notice) in self.notices.iter_mut().filter(|(_, notice)| notice.borrower == node) {
             cx.requests.forget(notice.attempt.pending);
             // Reset the back-off, so that the next try follows after the shortest delay.
             notice.attempt.succeeded();
@@ -89,7 +89,7 @@ impl RestartNotices {
         }
     }
 
-    /// Stops the notices for a contract, because the consumer knows of the restart or the contract has ended.
+    /// Stops the notices for a contract, because the borrower knows of the restart or the contract has ended.
     pub(super) fn stop(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         if let Some(notice) = self.notices.remove(&contract) {
             cx.requests.forget(notice.attempt.pending);

@@ -1,4 +1,4 @@
-//! Handles a customer's requests about its peering and its workloads.
+//! Handles a borrower's requests about its peering and its workloads.
 //!
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
@@ -30,12 +30,12 @@ use crate::{
     messages::{Effect, Instance},
 };
 
-/// A customer's peering request that waits until Contract has looked up the contract.
+/// A borrower's peering request that waits until Contract has looked up the contract.
 #[derive(Debug)]
 pub(crate) struct ContractLookup {
     ticket: Ticket,
     contract: ContractId,
-    customer: NodeId,
+    borrower: NodeId,
     trace: Trace,
 }
 
@@ -46,28 +46,28 @@ impl Provider {
         cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
-        customer: NodeId,
+        borrower: NodeId,
         trace: Trace,
     ) {
         let inquiry = cx.requests.number();
-        self.inquiries.insert(inquiry, ContractLookup { ticket, contract, customer, trace });
-        cx.emit(Effect::Contract(ToContract::LookUp { inquiry, contract, customer, trace }));
+        self.inquiries.insert(inquiry, ContractLookup { ticket, contract, borrower, trace });
+        cx.emit(Effect::Contract(ToContract::LookUp { inquiry, contract, borrower, trace }));
     }
 
     /// Handles Contract's response to a look-up: starts to host the contract's allocation, and answers the peering
     /// request once REAR has activated that allocation.
     pub(crate) fn looked_up(&mut self, cx: &mut Context<'_>, inquiry: u64, found: Option<FoundContract>) {
-        let Some(ContractLookup { ticket, contract, customer, trace }) = self.inquiries.remove(&inquiry) else {
+        let Some(ContractLookup { ticket, contract, borrower, trace }) = self.inquiries.remove(&inquiry) else {
             return;
         };
-        let Some(found) = found.filter(|found| found.customer == customer) else {
+        let Some(found) = found.filter(|found| found.borrower == borrower) else {
             let text = format!("node {} has no contract {contract} with the sender", self.me.short());
             cx.refuse(ticket, Code::NotFound, text);
             return;
         };
-        let FoundContract { id: _, allocation, customer, partition, abroad, notice: notice_period } = found;
+        let FoundContract { id: _, allocation, borrower, partition, abroad, notice: notice_period } = found;
 
-        // The offer will tell the customer that this node has restarted.
+        // The offer will tell the borrower that this node has restarted.
         self.restart_notices.stop(cx, contract);
 
         // Each contract has one allocation, and each allocation one contract.
@@ -80,7 +80,7 @@ impl Provider {
         let hosted_allocation = self.hosted_allocations.entry(allocation).or_insert_with(|| {
             let tenant = Tenant {
                 contract,
-                customer,
+                borrower,
                 partition,
                 abroad,
                 notice_period,
@@ -133,7 +133,7 @@ impl Provider {
         self.report_written(cx, allocation);
     }
 
-    /// Confirms that a peering is open. The offer's version tells the customer whether this node has restarted.
+    /// Confirms that a peering is open. The offer's version tells the borrower whether this node has restarted.
     fn send_offer(&self, cx: &mut Context<'_>, ticket: Ticket, trace: Trace, allocation: AllocationId) {
         let Some(tenant) = self.hosted_allocations.get(&allocation).and_then(HostedAllocation::tenant) else { return };
         let terms = DataTerms { is_there: self.has_data(allocation), ..tenant.terms };
@@ -142,7 +142,7 @@ impl Provider {
             runtimes: self.config.runtimes.clone(),
             data: (terms.kept_for > Span::ZERO).then_some(terms),
             longest_grace: self.config.longest_grace(tenant.notice_period),
-            notice: self.notice_for_customer(cx.now, allocation),
+            notice: self.notice_for_borrower(cx.now, allocation),
             liqo: None,
         };
         let version = cx.versions.next();
@@ -176,7 +176,7 @@ impl Provider {
         Err(Refusal::new(Code::Closed, text))
     }
 
-    /// Handles a customer's Deploy. The response to an accepted Deploy waits for the workload's first status.
+    /// Handles a borrower's Deploy. The response to an accepted Deploy waits for the workload's first status.
     pub(crate) fn serve_deploy(
         &mut self,
         cx: &mut Context<'_>,
@@ -249,7 +249,7 @@ impl Provider {
             }
         }
 
-        // A contract for storage alone can still run a collector, so that the customer can fetch its results.
+        // A contract for storage alone can still run a collector, so that the borrower can fetch its results.
         let is_collector =
             is_storage_only(&partition) && workload.has_worker() && self.dormant.get(&instance).is_some();
         if is_collector {
@@ -275,7 +275,7 @@ impl Provider {
         Ok(())
     }
 
-    /// Handles a customer's Undeploy. The response waits until the workload is gone.
+    /// Handles a borrower's Undeploy. The response waits until the workload is gone.
     pub(crate) fn serve_undeploy(
         &mut self,
         cx: &mut Context<'_>,
@@ -302,7 +302,7 @@ impl Provider {
             hosted_allocation.record_undeploy(name, version);
         }
 
-        // A customer can only delete data as its owner, and its Undeploy always discards the workload's result.
+        // A borrower can only delete data as its owner, and its Undeploy always discards the workload's result.
         let keep = if keep.deletion().is_some() { Keep::Nothing(Deletion::Owner) } else { keep.min(Keep::Wanted) };
         let is_stopping = self.stop_here(cx, &instance, keep);
         if !is_stopping {
@@ -325,7 +325,7 @@ impl Provider {
         cx.respond(ticket, self.undeploy_response(instance, used));
     }
 
-    /// Handles a customer's Close by stopping its workloads. The contract itself only ends with a RELEASE message.
+    /// Handles a borrower's Close by stopping its workloads. The contract itself only ends with a RELEASE message.
     pub(crate) fn serve_close(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         if let Ok(allocation) = self.open_allocation(contract) {
             self.stop_all(cx, allocation, Keep::Wanted);

@@ -1,7 +1,7 @@
-//! Reports the status of a customer's workloads to the customer until the customer confirms it.
+//! Reports the status of a borrower's workloads to the borrower until the borrower confirms it.
 //!
 //! Such a Status request is called a *push*. Only the latest status matters: a new status is pushed at once in place of
-//! the old one, and if two messages cross, their versions tell the customer which is the later.
+//! the old one, and if two messages cross, their versions tell the borrower which is the later.
 
 use kernel::{ContractId, NodeId, Ticket};
 use rear_proto::{
@@ -20,7 +20,7 @@ use crate::{
 };
 
 impl Provider {
-    /// Reports the new status of a customer's instance.
+    /// Reports the new status of a borrower's instance.
     ///
     /// `replied` means that the response to the instance's Deploy has just contained that status. The status then needs
     /// no push unless that response gets lost, so the push waits as long as a response may take.
@@ -36,7 +36,7 @@ impl Provider {
         }
     }
 
-    /// Sends an instance's status to its customer, unless the customer has confirmed it or the instance is stopping.
+    /// Sends an instance's status to its borrower, unless the borrower has confirmed it or the instance is stopping.
     fn push(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(contract) = self.contract_of(instance) else { return };
         let Some(hosted) = self.hosted(instance) else { return };
@@ -52,7 +52,7 @@ impl Provider {
         let update = StatusUpdate {
             workload: instance.workload.clone(),
             report: Report { status, data },
-            notice: self.notice_for_customer(cx.now, instance.allocation),
+            notice: self.notice_for_borrower(cx.now, instance.allocation),
             eviction: self.eviction(instance.allocation).map(Refusal::text),
         };
         let message = FabricRequest::Status(Box::new(update)).versioned(cx.versions.next());
@@ -80,7 +80,7 @@ impl Provider {
 
         let needs_retry = match result {
             RequestResult::Answer(..) => false,
-            // A customer that does not know the replica has restarted, and soon deploys all its replicas again.
+            // A borrower that does not know the replica has restarted, and soon deploys all its replicas again.
             RequestResult::Refused(refusal) => !matches!(refusal.code(), Code::NotFound | Code::Closed),
             RequestResult::NoResponse(_) => true,
         };
@@ -107,11 +107,11 @@ impl Provider {
         }
     }
 
-    /// Handles a customer that can be reached again: repeats every status and restart notice that it hasn't confirmed.
+    /// Handles a borrower that can be reached again: repeats every status and restart notice that it hasn't confirmed.
     pub(crate) fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
         let mut instances = Vec::new();
         for (allocation, hosted) in &self.hosted_allocations {
-            if hosted.tenant().is_some_and(|tenant| tenant.customer == node) {
+            if hosted.tenant().is_some_and(|tenant| tenant.borrower == node) {
                 instances.extend(self.workloads_on(*allocation).map(|(instance, _)| instance));
             }
         }
@@ -121,11 +121,11 @@ impl Provider {
         self.restart_notices.repeat(cx, node);
     }
 
-    /// Tells the customer of a restored contract that this node has restarted, unless the customer has already opened
+    /// Tells the borrower of a restored contract that this node has restarted, unless the borrower has already opened
     /// its peering again.
-    pub(crate) fn contract_restored(&mut self, cx: &mut Context<'_>, contract: ContractId, customer: NodeId) {
+    pub(crate) fn contract_restored(&mut self, cx: &mut Context<'_>, contract: ContractId, borrower: NodeId) {
         if !self.allocations.contains_key(&contract) {
-            self.restart_notices.schedule(cx, contract, customer);
+            self.restart_notices.schedule(cx, contract, borrower);
         }
     }
 }

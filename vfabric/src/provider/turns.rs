@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl Provider {
-    /// Tells REAR when a customer turns out to run tasks.
+    /// Tells REAR when a borrower turns out to run tasks.
     pub(super) fn report_slot(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
         let Some(hosted) = allocation.workloads.get(&instance.workload) else { return };
@@ -26,7 +26,7 @@ impl Provider {
 
         let is_slot = match hosted.workload.purpose {
             Purpose::Worker { .. } => true,
-            // Yielding refuses the next task. The customer can't tell a refused task from a lost one, so only a task
+            // Yielding refuses the next task. The borrower can't tell a refused task from a lost one, so only a task
             // that may be repeated makes a slot.
             Purpose::Task => !hosted.runs_once(),
             Purpose::Other => false,

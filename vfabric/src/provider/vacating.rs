@@ -1,4 +1,4 @@
-//! *Vacates* an allocation: stops its workloads while the contract still lasts, so that their customer can fetch the
+//! *Vacates* an allocation: stops its workloads while the contract still lasts, so that their borrower can fetch the
 //! last results.
 //!
 //! Without a notice, workers and workloads with a stop order stop at once, and the end of the contract stops the rest.
@@ -35,7 +35,7 @@ use crate::{
     timers::Timer,
 };
 
-/// The time that a customer gets to read the last log lines, or to delete a worker's volume: a few round trips.
+/// The time that a borrower gets to read the last log lines, or to delete a worker's volume: a few round trips.
 const CLEANUP_GRACE: Span = Span::secs(2);
 
 const PREEMPTED: &str = "its provider needed the machine back, and 'restart: never' prevents running it again";
@@ -66,7 +66,7 @@ impl Provider {
         if is_new_notice {
             let instances: Vec<_> = self.workloads_on(id).map(|(instance, _)| instance).collect();
             for instance in instances {
-                // The status report carries the notice to the customer.
+                // The status report carries the notice to the borrower.
                 self.report_status(cx, &instance, false);
                 cx.emit(Effect::Runtime(RuntimeCommand::RestorePriority { instance }));
             }
@@ -196,7 +196,7 @@ impl Provider {
             if at > cx.now {
                 cx.timers.set_earlier(Timer::Notice(id), at);
             } else if self.find(&instance).is_some_and(HostedWorkload::fails_if_stopped) {
-                // Only report the failure. The customer reads the log and then stops the workload, unless the end of
+                // Only report the failure. The borrower reads the log and then stops the workload, unless the end of
                 // the contract comes first.
                 let status = Status::Failed { reason: Reason::new(Cause::Lost, PREEMPTED) };
                 self.instance_status(cx, replicas, &instance, status);
@@ -208,8 +208,8 @@ impl Provider {
         }
     }
 
-    /// Returns whether the customer still has logs to read or a worker's volume to delete. If the contract ended at
-    /// once, the customer would need another contract just for that.
+    /// Returns whether the borrower still has logs to read or a worker's volume to delete. If the contract ended at
+    /// once, the borrower would need another contract just for that.
     fn awaits_cleanup(&self, id: AllocationId) -> bool {
         let Some(allocation) = self.hosted_allocations.get(&id) else { return false };
         if allocation.contract().is_none() {
@@ -222,8 +222,8 @@ impl Provider {
         (must_leave && has_workloads) || has_stopped_worker
     }
 
-    /// Returns the notice of an allocation as it is sent to the customer: the time that is left, and the reason.
-    pub(super) fn notice_for_customer(&self, now: Time, id: AllocationId) -> Option<(Span, NoticeCause)> {
+    /// Returns the notice of an allocation as it is sent to the borrower: the time that is left, and the reason.
+    pub(super) fn notice_for_borrower(&self, now: Time, id: AllocationId) -> Option<(Span, NoticeCause)> {
         let notice = self.notices.get(&id)?;
         Some((now.until(notice.deadline), notice.cause))
     }
@@ -275,7 +275,7 @@ impl HostedWorkload {
             // The worker's task may finish during the first quarter of the notice.
             period.divided(4)
         } else if self.fails_if_stopped() {
-            // The customer needs a moment to read the log before it stops the workload.
+            // The borrower needs a moment to read the log before it stops the workload.
             period.minus(self.grace(config)).minus(CLEANUP_GRACE).max(period.divided(2))
         } else if self.workload.restart != Restart::Always && !self.may_have_data() {
             // A job without data would lose all its work, so it gets at least half of the notice to finish.

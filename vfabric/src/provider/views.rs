@@ -25,7 +25,7 @@ impl Provider {
             Some(PeeringView {
                 contract: tenant.contract,
                 allocation,
-                peer: tenant.customer,
+                peer: tenant.borrower,
                 side: Side::Provider,
                 state,
             })
@@ -44,7 +44,7 @@ impl Provider {
         })
     }
 
-    /// Returns the instance of a customer's workload under a contract, for streams to its ports.
+    /// Returns the instance of a borrower's workload under a contract, for streams to its ports.
     pub fn instance_of(&self, contract: &ContractId, workload: &str) -> Option<Instance> {
         let allocation = *self.allocations.get(contract)?;
         let hosted_allocation = self.hosted_allocations.get(&allocation)?;
@@ -75,8 +75,8 @@ impl Provider {
         }
     }
 
-    /// Returns all customers' instances on this node, each with its contract.
-    pub fn customers_instances(&self) -> impl Iterator<Item = (ContractId, Instance)> {
+    /// Returns all borrowers' instances on this node, each with its contract.
+    pub fn borrowers_instances(&self) -> impl Iterator<Item = (ContractId, Instance)> {
         let sold = self.hosted_allocations.iter().filter_map(|(&allocation, hosted_allocation)| {
             let contract = hosted_allocation.contract()?;
             Some((contract, allocation))
@@ -180,10 +180,10 @@ impl Provider {
         hosted.chain(survivors).filter(|program| !program.workload.is_account())
     }
 
-    /// Returns the customer of an instance, and the partition of its contract; `None` for this node's own.
-    pub fn customer_of(&self, instance: &Instance) -> Option<(NodeId, Resources)> {
+    /// Returns the borrower of an instance, and the partition of its contract; `None` for this node's own.
+    pub fn borrower_of(&self, instance: &Instance) -> Option<(NodeId, Resources)> {
         let tenant = self.hosted_allocations.get(&instance.allocation)?.tenant()?;
-        Some((tenant.customer, tenant.partition))
+        Some((tenant.borrower, tenant.partition))
     }
 
     pub fn deployment_of(&self, instance: &Instance) -> Option<&Deployment> {

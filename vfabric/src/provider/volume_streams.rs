@@ -22,7 +22,7 @@ pub(crate) struct VolumeStreams {
 }
 
 impl Provider {
-    /// Admits a stream of this node to its own allocation, or of a customer under its contract. `limit` returns the
+    /// Admits a stream of this node to its own allocation, or of a borrower under its contract. `limit` returns the
     /// most bytes that an allocation may have.
     ///
     /// Returns the instance, and the most bytes that the stream may leave in the instance's volumes.
@@ -106,7 +106,7 @@ impl Provider {
         }
         self.volume_streams.remove(instance);
 
-        // Have the data measured by stopping the workload again, but only if its consumer has stopped it. The
+        // Have the data measured by stopping the workload again, but only if its borrower has stopped it. The
         // containers of any other dormant workload may have outlived a restart of this node, and must keep running.
         if self.dormant.get(instance).is_some_and(|dormant| dormant.record.is_stopped) {
             self.stop_here(cx, instance, Keep::All);

@@ -66,7 +66,7 @@ pub fn signed() -> FoundContract {
     FoundContract {
         id: CONTRACT,
         allocation: ALLOCATION,
-        customer: PEER,
+        borrower: PEER,
         partition: resources(2),
         abroad: false,
         notice: None,
@@ -260,8 +260,8 @@ impl ManagerTest {
 
     // -- common states --------------------------------------------------------------------------------------
 
-    /// A consumer with an open peering.
-    pub fn consumer() -> Self {
+    /// A borrower with an open peering.
+    pub fn borrower() -> Self {
         let mut test = Self::new();
         test.on(peer(), &["did ResourceRequestSent in Own(1)", "send ResourceRequest traced in Own(1)"]).responds(
             "ResourceRequest",

@@ -48,8 +48,8 @@ async fn services_are_variables_of_remote_pods() {
         };
         pod.containers[0].env.iter().map(name).filter(|text| !text.starts_with("KUBERNETES")).collect()
     };
-    let links = ["SHOP_DB_SERVICE_HOST=shop-db", "SHOP_DB_SERVICE_PORT=5432", "SHOP_DB_SERVICE_PORT_HTTP=5432"];
-    assert_eq!(variables("web"), links);
+    let service_links = ["SHOP_DB_SERVICE_HOST=shop-db", "SHOP_DB_SERVICE_PORT=5432", "SHOP_DB_SERVICE_PORT_HTTP=5432"];
+    assert_eq!(variables("web"), service_links);
     assert_eq!(variables("plain"), [""; 0]);
 }
 

@@ -4,7 +4,7 @@ use agent::Managers;
 use daemon_http::body::{AnyCase, parsed};
 use federation::{
     commands::OperatorCommand,
-    interconnect::{PartnerLink, Phase, Role, local_name},
+    interconnect::{Phase, Relationship, Role, local_name},
 };
 use kernel::{DomainKey, Time};
 use rear_proto::operator::{Country, Description, Federator, ZoneInfo};
@@ -68,38 +68,44 @@ pub(super) async fn show(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
         let own = interconnect.federator();
-        interconnect.links().map(|(partner, link)| federation(own, partner, link)).collect()
+        interconnect.relationships().map(|(partner, relationship)| federation(own, partner, relationship)).collect()
     };
     Ok(axum::Json(filter.of(state.0.agent.read(query).await?)))
 }
 
-fn federation(own: Option<&Federator>, partner: &DomainKey, link: &PartnerLink) -> Value {
-    let theirs = link.description().unwrap_or_default().or(link.planned_description().cloned().unwrap_or_default());
-    let is_registered = |role| link.federation(role) == Phase::Registered;
+fn federation(own: Option<&Federator>, partner: &DomainKey, relationship: &Relationship) -> Value {
+    let theirs = relationship
+        .description()
+        .unwrap_or_default()
+        .or(relationship.planned_description().cloned().unwrap_or_default());
+    let is_registered = |role| relationship.federation(role) == Phase::Registered;
     // Operators disclose details of their networks only while one uses the other.
-    let network = (is_registered(Role::Consumer) || is_registered(Role::Provider)).then_some(&theirs);
+    let network = (is_registered(Role::Borrower) || is_registered(Role::Provider)).then_some(&theirs);
     json!({
-        "name": link.written_name(),
+        "name": relationship.written_name(),
         "selffederationid": own.map(|own| &own.id),
         "selfoperatorid": own.map(|own| &own.operator),
-        "federationid": federation_id(partner, link),
+        "federationid": federation_id(partner, relationship),
         "operatorid": theirs.operator,
         "countrycode": theirs.country,
         "mcc": network.and_then(|network| network.mcc.as_ref()),
         "mnc": network.map(|network| &network.mnc),
         "locatorendpoint": network.and_then(|network| network.locator.as_ref()),
-        "PartnerRoleShareZonesWithSelf": is_registered(Role::Consumer),
+        "PartnerRoleShareZonesWithSelf": is_registered(Role::Borrower),
         "PartnerRoleAccessToSelfZones": is_registered(Role::Provider),
-        "revision": link.request(Role::Consumer, None).or(link.request(Role::Provider, None)).map(|request| request.to_string()),
+        "revision": relationship.request(Role::Borrower, None).or(relationship.request(Role::Provider, None)).map(|request| request.to_string()),
     })
 }
 
 pub(super) async fn show_shared(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
-        let shared =
-            interconnect.links().flat_map(|(_, link)| link.statement().shares.values().map(move |share| (link, share)));
-        shared.map(|(link, zone)| registration(interconnect.federator(), link, Role::Provider, zone)).collect()
+        let shared = interconnect.relationships().flat_map(|(_, relationship)| {
+            relationship.statement().shares.values().map(move |share| (relationship, share))
+        });
+        shared
+            .map(|(relationship, zone)| registration(interconnect.federator(), relationship, Role::Provider, zone))
+            .collect()
     };
     Ok(axum::Json(filter.of(state.0.agent.read(query).await?)))
 }
@@ -108,18 +114,23 @@ pub(super) async fn show_shared(state: State, filter: Filter) -> Answer {
 pub(super) async fn show_offered(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
-        let used = interconnect.links().filter(|(_, link)| link.federation(Role::Consumer) != Phase::Planned);
-        let offered = used.flat_map(|(_, link)| link.offered().map(move |(_, zone)| (link, zone)));
-        offered.map(|(link, zone)| registration(interconnect.federator(), link, Role::Consumer, zone)).collect()
+        let used = interconnect
+            .relationships()
+            .filter(|(_, relationship)| relationship.federation(Role::Borrower) != Phase::Planned);
+        let offered =
+            used.flat_map(|(_, relationship)| relationship.offered().map(move |(_, zone)| (relationship, zone)));
+        offered
+            .map(|(relationship, zone)| registration(interconnect.federator(), relationship, Role::Borrower, zone))
+            .collect()
     };
     Ok(axum::Json(filter.of(state.0.agent.read(query).await?)))
 }
 
-fn registration(own: Option<&Federator>, link: &PartnerLink, role: Role, zone: &ZoneInfo) -> Value {
+fn registration(own: Option<&Federator>, relationship: &Relationship, role: Role, zone: &ZoneInfo) -> Value {
     let mut shown = location(zone);
-    shown["federationname"] = json!(link.written_name());
+    shown["federationname"] = json!(relationship.written_name());
     shown["selfoperatorid"] = json!(own.map(|own| &own.operator));
-    shown["Registered"] = json!(link.registration(role, &zone.id) == Phase::Registered);
-    shown["revision"] = json!(link.request(role, Some(&zone.id)).map(|request| request.to_string()));
+    shown["Registered"] = json!(relationship.registration(role, &zone.id) == Phase::Registered);
+    shown["revision"] = json!(relationship.request(role, Some(&zone.id)).map(|request| request.to_string()));
     shown
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use agent::Managers;
 use daemon_http::problem::Problem;
-use federation::interconnect::{PartnerLink, local_name};
+use federation::interconnect::{Relationship, local_name};
 use kernel::{DomainKey, Time};
 use rear_proto::operator::Federator;
 
@@ -90,10 +90,10 @@ impl InterconnectBody {
         let Some(written) = named else {
             let wanted = id.clone().ok_or_else(|| Problem::malformed("missing federation name"))?;
             let query = move |managers: &Managers, _: Time| {
-                let mut links = managers.federation.interconnect().links();
-                links
-                    .find(|(domain, link)| federation_id(domain, link) == wanted)
-                    .map(|(_, link)| NamedPartner::of(link))
+                let mut relationships = managers.federation.interconnect().relationships();
+                relationships
+                    .find(|(domain, relationship)| federation_id(domain, relationship) == wanted)
+                    .map(|(_, relationship)| NamedPartner::of(relationship))
             };
             let found = state.0.agent.read(query).await?;
             return found.ok_or_else(|| {
@@ -104,11 +104,11 @@ impl InterconnectBody {
         let query = move |managers: &Managers, _: Time| {
             let interconnect = managers.federation.interconnect();
             let domain = interconnect.named(&wanted)?;
-            let link = interconnect.link(&domain)?;
+            let relationship = interconnect.relationship(&domain)?;
             Some((
-                NamedPartner::of(link),
-                federation_id(&domain, link),
-                link.description().and_then(|description| description.operator),
+                NamedPartner::of(relationship),
+                federation_id(&domain, relationship),
+                relationship.description().and_then(|description| description.operator),
             ))
         };
         let Some((partner, known_id, known_operator)) = state.0.agent.read(query).await? else {
@@ -135,8 +135,8 @@ pub(super) struct NamedPartner {
 }
 
 impl NamedPartner {
-    fn of(link: &PartnerLink) -> Self {
-        Self { local: link.name().to_owned(), written: link.written_name().to_owned() }
+    fn of(relationship: &Relationship) -> Self {
+        Self { local: relationship.name().to_owned(), written: relationship.written_name().to_owned() }
     }
 }
 
@@ -147,8 +147,8 @@ impl fmt::Display for NamedPartner {
 }
 
 /// Returns the federation id by which a partner identifies itself.
-pub(super) fn federation_id(domain: &DomainKey, link: &PartnerLink) -> String {
-    link.web().map_or_else(|| domain.to_string(), |web| web.id.clone())
+pub(super) fn federation_id(domain: &DomainKey, relationship: &Relationship) -> String {
+    relationship.web().map_or_else(|| domain.to_string(), |web| web.id.clone())
 }
 
 /// Returns a field unless it is missing or empty.

@@ -54,13 +54,13 @@ pub(crate) async fn rejoin(state: State, Json(body): Json<RejoinBody>) -> Answer
 async fn read(state: &State, body: BorrowBody) -> Result<(PartnerToken, String), Problem> {
     let token: PartnerToken = parsed(&body.token)?;
     body.name.as_deref().map(limits::partner_name).transpose()?;
-    let lender = token.domain.clone();
+    let provider = token.domain.clone();
     let propose = move |managers: &Managers, now: Time| {
         let own = managers.federation.status(now).map(|status| status.domain.name);
         let partners: Vec<_> = managers.federation.partners(now).collect();
-        let known = partners.iter().find(|partner| partner.domain.key == lender.key);
+        let known = partners.iter().find(|partner| partner.domain.key == provider.key);
         let is_taken = |name: &str| own.as_deref() == Some(name) || partners.iter().any(|partner| partner.name == name);
-        known.map_or_else(|| invitations::partner_name(&lender, is_taken), |partner| partner.name.clone())
+        known.map_or_else(|| invitations::partner_name(&provider, is_taken), |partner| partner.name.clone())
     };
     let name = match body.name {
         Some(name) => name,

@@ -13,12 +13,12 @@ use rear_proto::membership::Role;
 
 use crate::{State, schema::LoanStatus, submission::survey, supernode};
 
-/// How long the list waits for the current offers of lenders.
+/// How long the list waits for the current offers of providers.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) async fn list(state: State) -> Result<Page<Vec<LoanStatus>>, Problem> {
     if state.0.agent.read(may_borrow).await? {
-        // Only a lender's offers say that it has paused. Without an answer, the known ones will do.
+        // Only a provider's offers say that it has paused. Without an answer, the known ones will do.
         let _ = tokio::time::timeout(SURVEY_TIMEOUT, survey::ask(&state)).await;
     }
     if let Some(report) = supernode::report(&state).await {
@@ -30,7 +30,7 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<LoanStatus>>, Problem>
 fn may_borrow(managers: &Managers, now: Time) -> bool {
     let federation = &managers.federation;
     if federation.own_domain().role() == Role::Supernode {
-        federation.interconnect().links().any(|(_, link)| link.offered().next().is_some())
+        federation.interconnect().relationships().any(|(_, relationship)| relationship.offered().next().is_some())
     } else {
         federation.partners(now).next().is_some()
     }

@@ -362,9 +362,10 @@ async fn shared_zones(state: &State, node: NodeId, partner: String) -> Result<Ve
     let query = move |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
         let offers = offers_of(managers, node, me);
-        let link = interconnect.named(&partner).and_then(|partner| interconnect.link(&partner));
-        let shared =
-            interconnect.zones().filter(|(id, _)| link.is_some_and(|link| link.shared().any(|shared| shared == *id)));
+        let relationship = interconnect.named(&partner).and_then(|partner| interconnect.relationship(&partner));
+        let shared = interconnect.zones().filter(|(id, _)| {
+            relationship.is_some_and(|relationship| relationship.shared().any(|shared| shared == *id))
+        });
         let with_machine = shared.filter(|(_, zone)| offers.iter().any(|offer| zone.nodes.contain(offer)));
         with_machine.map(|(id, _)| id.to_string()).collect()
     };

@@ -1,4 +1,4 @@
-//! Handlers for the surroundings of this node: the map, the domain, customers and their workloads, and virtual nodes.
+//! Handlers for the surroundings of this node: the map, the domain, borrowers and their workloads, and virtual nodes.
 
 use std::collections::BTreeMap;
 
@@ -95,7 +95,7 @@ pub(crate) async fn hosted(state: State) -> Result<Page<Vec<HostedWorkload>>, Pr
             Some(HostedWorkload {
                 workload: workload.instance.workload.clone(),
                 contract: contract.id,
-                customer: contract.buyer,
+                borrower: contract.buyer,
                 status: status.map(Into::into),
                 reason: reason.flatten().map(ToString::to_string),
                 since: Some(contract.start),

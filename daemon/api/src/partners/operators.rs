@@ -195,13 +195,17 @@ pub(crate) async fn ping(state: State, Path(name): Path<String>) -> Answer<Pong>
             _ => return Err(unexpected_result()),
         },
     };
-    let federator = resolve::link(&state, &name, |link| link.description().as_ref().map(Federator::from)).await?;
+    let federator =
+        resolve::relationship(&state, &name, |relationship| relationship.description().as_ref().map(Federator::from))
+            .await?;
     Ok(axum::Json(Pong { round_trip_ms: took.0, federator }))
 }
 
 /// Pings a partner that uses HTTP, and returns its response time; `None` for any other partner.
 async fn ping_by_http(state: &State, name: &str) -> Result<Option<Span>, Problem> {
-    let Some(web) = resolve::link(state, name, |link| link.web().cloned()).await? else { return Ok(None) };
+    let Some(web) = resolve::relationship(state, name, |relationship| relationship.web().cloned()).await? else {
+        return Ok(None);
+    };
     let start = state.0.agent.read(|_, now| now).await?;
     let gateway = state.0.gateway.as_ref().ok_or_else(no_gateway)?;
     let pinging = async { GatewayClient::new(name, &web, &gateway.identity)?.ping().await };

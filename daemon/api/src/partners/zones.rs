@@ -14,7 +14,7 @@ use daemon_views::{
 };
 use federation::{
     commands::OperatorCommand,
-    interconnect::{PartnerLink, Phase, Role},
+    interconnect::{Phase, Relationship, Role},
 };
 use kernel::{DomainKey, FederationId, NodeId, Quantity, Resources, Time};
 use rear_proto::{
@@ -179,7 +179,7 @@ fn quota(body: &ShareBody, known: Quota) -> Option<Quota> {
 pub(crate) async fn share(state: State, Path(zone): Path<String>, Json(body): Json<ShareBody>) -> Answer<Done> {
     let zone: ZoneId = parsed(&zone)?;
     let at = zone.clone();
-    let known = resolve::link(&state, &body.partner, move |link| Some(link.quota(&at))).await?;
+    let known = resolve::relationship(&state, &body.partner, move |relationship| Some(relationship.quota(&at))).await?;
     let quota = quota(&body, known.unwrap_or_else(Quota::whole));
     done(&state, OperatorCommand::Share { zone, partner: body.partner, quota }).await
 }
@@ -275,8 +275,10 @@ fn table(managers: &Managers) -> Vec<Zone> {
     let interconnect = managers.federation.interconnect();
     let short = managers.federation.short_zones(managers.discovery.offers_of_domain());
     let own = interconnect.zones().map(|(id, zone)| {
-        let shared = interconnect.links().filter(|(_, link)| link.shared().any(|shared| shared == id));
-        let partners: Vec<_> = shared.map(|(partner, link)| user(managers, partner, link, id)).collect();
+        let shared =
+            interconnect.relationships().filter(|(_, relationship)| relationship.shared().any(|shared| shared == id));
+        let partners: Vec<_> =
+            shared.map(|(partner, relationship)| user(managers, partner, relationship, id)).collect();
         let missing = |missing: &Resources| {
             format!("the nodes of zone {id} need an additional {missing} to cover the capacity guaranteed to partners")
         };
@@ -299,18 +301,21 @@ fn table(managers: &Managers) -> Vec<Zone> {
         ..zone_at(&zone.info, "own", ZoneState::KeptElsewhere)
     });
     // A partner keeps the zones of a domain that has deregistered, but that can't use them.
-    let partners = interconnect.links().filter(|(_, link)| link.federation(Role::Consumer) != Phase::Planned);
-    let offered = partners.flat_map(|(_, link)| link.offered().map(move |(id, info)| (link, id, info)));
-    let offered = offered.map(|(link, id, info)| {
-        let phase = link.registration(Role::Consumer, id);
-        let grant = link.granted(id);
-        let shown = zone_at(info, link.name(), ZoneState::from(&phase));
+    let partners = interconnect
+        .relationships()
+        .filter(|(_, relationship)| relationship.federation(Role::Borrower) != Phase::Planned);
+    let offered =
+        partners.flat_map(|(_, relationship)| relationship.offered().map(move |(id, info)| (relationship, id, info)));
+    let offered = offered.map(|(relationship, id, info)| {
+        let phase = relationship.registration(Role::Borrower, id);
+        let grant = relationship.granted(id);
+        let shown = zone_at(info, relationship.name(), ZoneState::from(&phase));
         let reason = if let Phase::Refused(why) = phase { Some(why) } else { None };
         let offered = OfferedZone {
             reason,
             limit: grant.map(|grant| limits(&grant.quota.limit)),
             guaranteed: grant.map(|grant| limits(&grant.quota.guaranteed)),
-            request: link.request(Role::Consumer, Some(id)).map(|request| request.to_string()),
+            request: relationship.request(Role::Borrower, Some(id)).map(|request| request.to_string()),
         };
         Zone { home: grant.map(|grant| grant.supernode), offered: Some(offered), ..shown }
     });
@@ -318,15 +323,15 @@ fn table(managers: &Managers) -> Vec<Zone> {
 }
 
 /// Returns a partner's use of one of this domain's zones.
-fn user(managers: &Managers, partner: &DomainKey, link: &PartnerLink, zone: &ZoneId) -> ZoneUser {
-    let quota = link.quota(zone);
+fn user(managers: &Managers, partner: &DomainKey, relationship: &Relationship, zone: &ZoneId) -> ZoneUser {
+    let quota = relationship.quota(zone);
     ZoneUser {
-        name: link.name().to_owned(),
-        state: link.registration(Role::Provider, zone).name().into(),
+        name: relationship.name().to_owned(),
+        state: relationship.registration(Role::Provider, zone).name().into(),
         limit: limits(&quota.limit),
         guaranteed: limits(&quota.guaranteed),
         used: Amounts(used(managers, partner, zone)),
-        request: link.request(Role::Provider, Some(zone)).map(|request| request.to_string()),
+        request: relationship.request(Role::Provider, Some(zone)).map(|request| request.to_string()),
     }
 }
 

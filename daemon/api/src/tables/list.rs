@@ -165,7 +165,7 @@ mod tests {
         let rows = rows.map(|(contract, workload, status)| HostedWorkload {
             workload: workload.to_owned(),
             contract,
-            customer: NodeId([3; 32]),
+            borrower: NodeId([3; 32]),
             status: Some(status.to_owned()),
             reason: None,
             since: None,

@@ -9,7 +9,7 @@ use std::{
 
 use agent::Managers;
 use daemon_http::problem::Problem;
-use federation::interconnect::PartnerLink;
+use federation::interconnect::Relationship;
 use kernel::{ContractId, DomainKey, FlavourId, IntentId, Key, NodeId, ParseIdError, Time};
 use orchestrator::{IntentView, Phase};
 use rear_proto::{Code, Refusal, flavour::Domain};
@@ -97,22 +97,22 @@ pub(crate) async fn any_partner(state: &State, name: &str) -> Result<Option<Doma
     Ok(names.find(|(domain, known)| known == name || domain.to_string() == name).map(|(domain, _)| domain))
 }
 
-/// Reads from the link with the partner of this name, if there is one.
-pub(crate) async fn link<T: Send + 'static>(
+/// Reads from the relationship with the partner of this name, if there is one.
+pub(crate) async fn relationship<T: Send + 'static>(
     state: &State,
     name: &str,
-    read: impl FnOnce(&PartnerLink) -> Option<T> + Send + 'static,
+    read: impl FnOnce(&Relationship) -> Option<T> + Send + 'static,
 ) -> Result<Option<T>, Problem> {
     let name = name.to_owned();
     let query = move |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
-        read(interconnect.link(&interconnect.named(&name)?)?)
+        read(interconnect.relationship(&interconnect.named(&name)?)?)
     };
     Ok(state.0.agent.read(query).await?)
 }
 
 pub(crate) async fn uses_http(state: &State, partner: &str) -> Result<bool, Problem> {
-    Ok(link(state, partner, |link| link.web().cloned()).await?.is_some())
+    Ok(relationship(state, partner, |relationship| relationship.web().cloned()).await?.is_some())
 }
 
 /// Returns the id of the object that a text refers to. `kind` names its type for errors, such as "intent".
@@ -311,8 +311,8 @@ pub(crate) async fn node(state: &State, wanted: &str) -> Result<NodeId, Problem>
     find(state, "node", wanted, move |managers, now| {
         let names = managers.federation.own_domain().names();
         let members = managers.federation.members().map(|member| (member.node, member.role.name()));
-        let sellers = managers.discovery.candidates(now).map(|view| (view.flavour.provider.node, "provider"));
-        let all: BTreeMap<_, _> = sellers.chain(members).chain([(me, "this node")]).collect();
+        let providers = managers.discovery.candidates(now).map(|view| (view.flavour.provider.node, "provider"));
+        let all: BTreeMap<_, _> = providers.chain(members).chain([(me, "this node")]).collect();
         let named = |(id, state)| NamedObject { name: names.get(&id).cloned(), ..NamedObject::new(id, state) };
         all.into_iter().map(named).collect()
     })

@@ -83,7 +83,7 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         let explained = workload(state, selector, local_build, tie, replicas, nodes, &view).await?;
         workloads.push(ExplainedWorkload { paths, disconnected, ..explained });
     }
-    // Once a lender is making room, this node's own queue no longer decides when the intent starts.
+    // Once a provider is making room, this node's own queue no longer decides when the intent starts.
     let position = move |managers: &Managers, _| {
         managers.orchestrator.positions().remove(&id).filter(|_| !managers.orchestrator.stands_by(&id))
     };

@@ -110,7 +110,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
     replicas.sort_by_key(|replica| ReplicaStatus::from_name(&replica.status) != ReplicaStatus::Running);
     let placed = replicas.into_iter().filter_map(|replica| {
         let on = placement(managers, id, &replica)?;
-        Some((managers.vfabric.consumer().deployment_at(on, &replica.name)?, on, replica.name))
+        Some((managers.vfabric.borrower().deployment_at(on, &replica.name)?, on, replica.name))
     });
     let (deployment, on, workload) =
         placed.min_by_key(|(deployment, ..)| !deployment.has_containers()).ok_or_else(|| {
@@ -156,7 +156,7 @@ fn placement(managers: &Managers, id: &IntentId, replica: &orchestrator::view::W
     let request = managers.orchestrator.request_of(id, Some(&replica.name))?;
     replica.contract.map(Placement::Remote).or_else(|| {
         let mut here = managers.rear.living().map(|allocation| Placement::Local(allocation.id));
-        here.find(|on| managers.vfabric.consumer().request_at(*on, &replica.name) == Some(request))
+        here.find(|on| managers.vfabric.borrower().request_at(*on, &replica.name) == Some(request))
     })
 }
 

@@ -181,7 +181,7 @@ async fn look_up(
 fn which(managers: &Managers, intent: &IntentId, workload: Option<&str>, from: u64) -> Option<Which> {
     let log = managers.orchestrator.whole_log(intent, workload, from)?;
     let placement = match log.later {
-        LaterLines::Live(request, _) => managers.vfabric.consumer().placement_of(request),
+        LaterLines::Live(request, _) => managers.vfabric.borrower().placement_of(request),
         LaterLines::AfterStart | LaterLines::None => None,
     };
     let placement = placement.map(|placement| match placement {

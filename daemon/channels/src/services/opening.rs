@@ -22,8 +22,8 @@ pub(super) enum Destination {
     Own(Backend),
     /// A name in a federation's network, for such a replica.
     Network(Replica, ServicePort),
-    /// A customer's replica. Unless it responds `here`, or through a `link` to its provider, the customer forwards the connection.
-    Customer { here: Option<LocalPort>, link: Option<ListedBackend>, from: Guest, to: ServicePort },
+    /// A borrower's replica. Unless it responds `here`, or through a `link` to its provider, the borrower forwards the connection.
+    Borrower { here: Option<LocalPort>, link: Option<ListedBackend>, from: Guest, to: ServicePort },
     /// The sibling of a guest from before a restart, which has no contract here.
     Saved(LocalPort),
 }
@@ -36,7 +36,7 @@ impl Destination {
                 Some((Instance { allocation: *allocation, workload: workload.clone() }.to_string(), *port))
             }
             Self::Own(Backend { on: Placement::Remote(_), .. }) | Self::Network(..) => None,
-            Self::Customer { here, .. } => here.clone(),
+            Self::Borrower { here, .. } => here.clone(),
             Self::Saved(here) => Some(here.clone()),
         }
     }
@@ -70,7 +70,7 @@ impl WorkloadNetwork {
                 let backend = parts.tunnels.choose_backend(&from, protocol, &to).await.map_err(refused)?;
                 Ok(backend.map_or(Destination::Network(from, to), Destination::Own))
             }
-            User::Customer(contract, from) => {
+            User::Borrower(contract, from) => {
                 let known = self.0.known(id).ok_or(NotConnected)?;
                 let backends = known.backends(name, protocol, port).unwrap_or_default();
                 let backend = *self.0.rotation.next(&backends).ok_or(ConnectionRefused)?;
@@ -84,7 +84,7 @@ impl WorkloadNetwork {
                 to.backend = Some(token);
                 let here = instance.map(|instance| (instance, port));
                 let link = if here.is_none() && known.list.permit.is_some() { Some(backend) } else { None };
-                Ok(Destination::Customer { here, link, from: guest(contract, from), to })
+                Ok(Destination::Borrower { here, link, from: guest(contract, from), to })
             }
         }
     }
@@ -99,7 +99,7 @@ impl WorkloadNetwork {
             Destination::Saved((instance, port)) => {
                 Ok(parts.connect(protocol, &instance, port).await.ok_or(ConnectionRefused)?)
             }
-            Destination::Customer { here, link, from, to } => {
+            Destination::Borrower { here, link, from, to } => {
                 if let Some((instance, port)) = here
                     && let Some(stream) = parts.connect(protocol, &instance, port).await
                 {

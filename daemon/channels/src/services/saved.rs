@@ -1,5 +1,5 @@
-//! Stores which siblings a customer's workload can reach. After a restart, the node may have to stop them before their customer
-//! has sent the list again, and it keeps their links to other providers working while the customer is away.
+//! Stores which siblings a borrower's workload can reach. After a restart, the node may have to stop them before their borrower
+//! has sent the list again, and it keeps their links to other providers working while the borrower is away.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,7 +80,7 @@ impl ServiceNetwork {
         let mut changed = BTreeMap::new();
         for id in ids {
             let Some(known) = self.known(&id) else { continue };
-            let Some(User::Customer(contract, _)) = parts.user_of(&id).await else { continue };
+            let Some(User::Borrower(contract, _)) = parts.user_of(&id).await else { continue };
             let mut here = known.here.clone();
             here.extend(parts.find_here(contract, &known.list).await);
             let saved =

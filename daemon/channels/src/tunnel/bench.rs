@@ -38,9 +38,9 @@ const PIPE: usize = 256 * 1024;
 const WAITING: usize = 16;
 const SECRETS: [[u8; 32]; 2] = [[1; 32], [2; 32]];
 
-/// A consumer, relays and a provider; the caller acts as the provider's workload.
+/// A borrower, relays and a provider; the caller acts as the provider's workload.
 pub struct Chain {
-    /// The consumer first, the provider last.
+    /// The borrower first, the provider last.
     nodes: Vec<Node>,
     accepted: AsyncMutex<mpsc::Receiver<DuplexStream>>,
 }
@@ -150,8 +150,8 @@ impl Chain {
 
     /// Opens a connection, and returns the user's end and the workload's end.
     pub async fn connect(&self) -> (Box<dyn Stream>, DuplexStream) {
-        let consumer = &self.nodes.first().expect("a consumer").tunnels;
-        let user = consumer
+        let borrower = &self.nodes.first().expect("a consumer").tunnels;
+        let user = borrower
             .open_port(orchestrator::intent::Protocol::Tcp, contract(0), "web", 80, Duration::ZERO)
             .await
             .expect("the connection must open");

@@ -19,7 +19,7 @@ use super::{failure::Failure, messages::RunNumber};
 pub(super) struct TrafficReport {
     /// Bytes towards the provider since the last report.
     pub(super) up: u64,
-    /// Bytes towards the consumer since the last report.
+    /// Bytes towards the borrower since the last report.
     pub(super) down: u64,
     /// Number of open streams.
     pub(super) streams: u32,

@@ -1,6 +1,6 @@
-//! Requests of providers to the library of their customer, for the images and files of its workloads.
+//! Requests of providers to the library of their borrower, for the images and files of its workloads.
 
-use daemon_library::{Customers, Reader};
+use daemon_library::{Borrowers, Reader};
 use driver::Stream;
 use kernel::ContractId;
 use rear_proto::{Code, Refusal};
@@ -15,7 +15,7 @@ use super::{
 };
 
 #[async_trait::async_trait]
-impl Customers for Tunnels {
+impl Borrowers for Tunnels {
     async fn open_library(&self, contract: ContractId, workload: &str) -> Result<Box<dyn Stream>, Refusal> {
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
         let purpose = Purpose::Library { workload: workload.to_owned() };

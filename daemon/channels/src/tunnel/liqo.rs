@@ -12,11 +12,11 @@ use tokio::time::timeout;
 
 use super::{TunnelState, Tunnels, dial, failure::Failure, router::Router};
 
-/// How long the buyer waits for the answer, for which the provider calls its API server twice.
+/// How long the borrower waits for the answer, for which the provider calls its API server twice.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Tunnels {
-    /// Lets buyers use Liqo for their contracts with this node.
+    /// Lets borrowers use Liqo for their contracts with this node.
     pub fn offer_liqo(&self, provider: Arc<Provider>) {
         let _ = self.0.liqo.set(provider);
     }
@@ -37,7 +37,7 @@ impl Tunnels {
     }
 }
 
-/// Lets the agent handle a request. If that offers the resources of the contract to a buyer that asks for Liqo, adds the answer.
+/// Lets the agent handle a request. If that offers the resources of the contract to a borrower that asks for Liqo, adds the answer.
 pub(super) async fn handle_request(
     state: &TunnelState,
     router: &Router,

@@ -67,14 +67,14 @@ pub(super) enum Purpose {
         /// The service.
         to: ServicePort,
     },
-    /// From a customer: after [`Verdict::Go`] the customer sends the names of its pods, and the provider their states.
+    /// From a borrower: after [`Verdict::Go`] the borrower sends the names of its pods, and the provider their states.
     Pods,
-    /// From a customer: after [`Verdict::Go`] follow the changed files of a pod, then another verdict.
+    /// From a borrower: after [`Verdict::Go`] follow the changed files of a pod, then another verdict.
     Refresh {
         /// The replica's name.
         workload: String,
     },
-    /// From a customer: after [`Verdict::Go`] follows the answer to a call, and the data of the call in both directions.
+    /// From a borrower: after [`Verdict::Go`] follows the answer to a call, and the data of the call in both directions.
     Call {
         /// The replica's name.
         workload: String,
@@ -83,7 +83,7 @@ pub(super) enum Purpose {
     },
     /// After [`Verdict::Go`] another opening follows when the initiator needs the stream.
     Standby,
-    /// From a provider: after [`Verdict::Go`] follow requests to the customer's library, with their answers.
+    /// From a provider: after [`Verdict::Go`] follow requests to the borrower's library, with their answers.
     Library {
         /// The replica's name.
         workload: String,
@@ -102,11 +102,11 @@ pub(super) enum Purpose {
         /// The service.
         to: ServicePort,
     },
-    /// From a customer: after [`Verdict::Go`] follow another verdict, and requests for the volumes of a workload, which need not run.
+    /// From a borrower: after [`Verdict::Go`] follow another verdict, and requests for the volumes of a workload, which need not run.
     Volumes {
         /// The replica's name.
         workload: String,
-        /// Whether the customer wants to write.
+        /// Whether the borrower wants to write.
         write: bool,
     },
 }

@@ -67,7 +67,7 @@ impl Meter {
         self
     }
 
-    /// Counts bytes: `up` towards the provider, `down` towards the consumer.
+    /// Counts bytes: `up` towards the provider, `down` towards the borrower.
     pub(super) fn count(self: &Arc<Self>, up: u64, down: u64) {
         if up + down > 0 {
             self.up.fetch_add(up, Ordering::Relaxed);
@@ -123,7 +123,7 @@ impl Meter {
 }
 
 impl MeterReporter {
-    /// Returns the bytes of all contracts so far: towards their providers, and towards their consumers.
+    /// Returns the bytes of all contracts so far: towards their providers, and towards their borrowers.
     pub(super) fn total(&self) -> (u64, u64) {
         (self.up.load(Ordering::Relaxed), self.down.load(Ordering::Relaxed))
     }

@@ -22,7 +22,7 @@ use super::meter::Meter;
 pub(super) struct MeteredStream {
     stream: Box<dyn Stream>,
     meter: Arc<Meter>,
-    /// This node's role towards the other end of the stream: bytes that a consumer writes count as "up".
+    /// This node's role towards the other end of the stream: bytes that a borrower writes count as "up".
     side: Side,
     /// Completes when the router is removed or the remote end has restarted. One task must drive both directions, since
     /// this wakes only one.

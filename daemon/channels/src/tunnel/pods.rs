@@ -1,6 +1,6 @@
-//! A customer's view into its pods: the state of their containers, and calls to them.
+//! A borrower's view into its pods: the state of their containers, and calls to them.
 //!
-//! For the states, one stream is open for each contract ([`Purpose::Pods`](super::messages::Purpose)): the customer sends the
+//! For the states, one stream is open for each contract ([`Purpose::Pods`](super::messages::Purpose)): the borrower sends the
 //! names of its pods, and the provider the state of each one with all later changes. Each call has a stream of its own.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -38,7 +38,7 @@ const MAX_REPORT: u32 = 256 << 10;
 const MAX_FILES: u32 = 9 << 20;
 /// Time limit for changed files: their duration at 1 Mbit/s, and the call to the cluster.
 const FILES_TIMEOUT: Duration = Duration::from_secs(90);
-/// The most pods of one contract whose state a customer can follow, as many as a machine usually runs.
+/// The most pods of one contract whose state a borrower can follow, as many as a machine usually runs.
 const MAX_PODS: usize = 256;
 /// First and longest pause before the provider looks again for a pod that doesn't run yet.
 const BACKOFF: Backoff = Backoff { first: Span::millis(50), longest: Span::secs(2) };
@@ -167,7 +167,7 @@ impl Tunnels {
     }
 }
 
-/// Replaces the files of a customer's pod.
+/// Replaces the files of a borrower's pod.
 pub(super) async fn refresh(
     state: &TunnelState,
     router: &Router,
@@ -190,7 +190,7 @@ pub(super) async fn refresh(
     messages::close(&mut stream, verdict, state.environment.run_number()).await
 }
 
-/// Sends a customer the states of the pods that it names.
+/// Sends a borrower the states of the pods that it names.
 pub(super) async fn report(
     state: &Arc<TunnelState>,
     router: &Router,
@@ -254,7 +254,7 @@ async fn follow(state: Arc<TunnelState>, contract: ContractId, workload: String,
     }
 }
 
-/// Carries out a customer's call to one of its pods.
+/// Carries out a borrower's call to one of its pods.
 pub(super) async fn call(
     state: &TunnelState,
     router: &Router,
@@ -297,7 +297,7 @@ pub(super) async fn call(
             copied?;
             Ok(timeout(TRANSFER_TIMEOUT, writer.shutdown()).await??)
         }
-        // The customer sends nothing, so this means that it has closed the stream.
+        // The borrower sends nothing, so this means that it has closed the stream.
         _ = reader.read_u8() => Ok(()),
     }
 }

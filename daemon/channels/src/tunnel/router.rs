@@ -101,7 +101,7 @@ impl Router {
         Failure::Full { side: self.side, limit: self.connections_limit }
     }
 
-    /// Refuses streams at the consumer's end, which runs no workloads under this contract.
+    /// Refuses streams at the borrower's end, which runs no workloads under this contract.
     pub(super) fn check_is_provider(&self) -> Result<(), Failure> {
         match self.side {
             Side::Provider => Ok(()),

@@ -311,7 +311,7 @@ async fn connection(
 ) -> Result<(), Failure> {
     let joined = async {
         router.check_is_provider()?;
-        // The consumer sees its last connection end a moment before this node does.
+        // The borrower sees its last connection end a moment before this node does.
         let Ok(Ok(connection)) = timeout(CONNECTION_SLOT_TIMEOUT, router.connections.acquire()).await else {
             let text = router.full().to_string();
             return Err(Failure::Refused(Refusal::new(Code::Overloaded, text).retry_after(RETRY_AFTER)));

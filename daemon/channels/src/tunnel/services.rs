@@ -4,7 +4,7 @@
 //! ([`Purpose::Services`](super::messages::Purpose)), and opens one stream for each connection to a service. For each
 //! replica, the list has a token that only its provider can compute. So the provider recognises replicas of the same
 //! intent that run at this provider, and connects them without a detour. For replicas at other providers, the list has a
-//! permit, with which the providers open links to each other; a connection only passes the customer if that fails.
+//! permit, with which the providers open links to each other; a connection only passes the borrower if that fails.
 
 use std::{
     sync::{
@@ -53,7 +53,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Router {
     /// Returns the token of a replica under this contract, in a list for a workload under the `recipient`'s contract. Only
-    /// someone at an end of both contracts can compute it, so no provider can pass it on to customers of its own.
+    /// someone at an end of both contracts can compute it, so no provider can pass it on to borrowers of its own.
     fn token(&self, recipient: &Self, workload: &str) -> Key {
         Key::derive("service backend 1", &[self.shared(), recipient.shared(), workload.as_bytes()])
     }
@@ -128,7 +128,7 @@ impl Tunnels {
         }
     }
 
-    /// Follows the services that a customer's workload can open; passes each new list to `changed`.
+    /// Follows the services that a borrower's workload can open; passes each new list to `changed`.
     ///
     /// # Errors
     /// When the stream has ended; the caller may try again.
@@ -184,7 +184,7 @@ impl Tunnels {
         retry(max_wait(protocol, OPEN_TIMEOUT), connect).await
     }
 
-    /// Opens a connection from a customer's workload to a service of its intent.
+    /// Opens a connection from a borrower's workload to a service of its intent.
     ///
     /// # Errors
     /// When the service has no such port, or none of its replicas can be reached.

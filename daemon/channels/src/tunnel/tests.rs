@@ -61,7 +61,7 @@ use super::{
 };
 
 const CONTRACT: ContractId = ContractId([7; 16]);
-const CONSUMER: NodeId = NodeId([1; 32]);
+const BORROWER: NodeId = NodeId([1; 32]);
 const PROVIDER: NodeId = NodeId([2; 32]);
 const STRANGER: NodeId = NodeId([3; 32]);
 /// Timeout of a test step; only failures take this long.
@@ -358,7 +358,7 @@ const SECRETS: [[u8; 32]; 2] = [[11; 32], [12; 32]];
 fn route(side: Side) -> Route {
     let (peer, mine, other) = match side {
         Side::Consumer => (PROVIDER, 0, 1),
-        Side::Provider => (CONSUMER, 1, 0),
+        Side::Provider => (BORROWER, 1, 0),
     };
     Route {
         contract: CONTRACT,
@@ -372,11 +372,11 @@ fn route(side: Side) -> Route {
 
 /// Returns both ends, connected with each other but without routes.
 fn strangers(timeouts: Timeouts) -> (End, End) {
-    let consumer = End::new(CONSUMER, timeouts);
+    let borrower = End::new(BORROWER, timeouts);
     let provider = End::new(PROVIDER, timeouts);
-    consumer.reaches(&provider);
-    provider.reaches(&consumer);
-    (consumer, provider)
+    borrower.reaches(&provider);
+    provider.reaches(&borrower);
+    (borrower, provider)
 }
 
 /// Returns both ends of a contract.
@@ -385,8 +385,8 @@ fn pair() -> (End, End) {
 }
 
 fn pair_at(timeouts: Timeouts) -> (End, End) {
-    let (consumer, provider) = strangers(Timeouts { report: Duration::from_millis(1), ..timeouts });
-    consumer.tunnels.install(route(Side::Consumer));
+    let (borrower, provider) = strangers(Timeouts { report: Duration::from_millis(1), ..timeouts });
+    borrower.tunnels.install(route(Side::Consumer));
     provider.tunnels.install(route(Side::Provider));
-    (consumer, provider)
+    (borrower, provider)
 }

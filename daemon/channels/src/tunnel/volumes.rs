@@ -49,7 +49,7 @@ impl Tunnels {
     }
 }
 
-/// Serves a customer's stream. A second verdict follows once the driver is ready.
+/// Serves a borrower's stream. A second verdict follows once the driver is ready.
 pub(super) async fn serve(
     state: &TunnelState,
     router: &Router,

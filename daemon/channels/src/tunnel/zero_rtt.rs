@@ -1,7 +1,7 @@
 //! A request inside the first message of a handshake, with its response inside the second: one round trip instead of two.
 //!
 //! A relay could repeat that message, and a stolen key of the responder would reveal it later. So it carries only two requests
-//! without secrets, and each router serves only one: the provider's the request for the peering, the consumer's a status that is
+//! without secrets, and each router serves only one: the provider's the request for the peering, the borrower's a status that is
 //! bound to that handshake. If such a stream fails, the request takes an ordinary one.
 
 use std::sync::{

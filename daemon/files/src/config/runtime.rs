@@ -14,7 +14,7 @@ kernel::settings! {
         /// Maximum size of a WebAssembly component, in MiB.
         pub max_module_mib: u64,
         /// Disk space for stored WebAssembly components, in MiB; when it is full, the least recently used ones are
-        /// removed. The workloads of one customer may use up to half of this space.
+        /// removed. The workloads of one borrower may use up to half of this space.
         pub modules_mib: u64,
         /// Disk space for the compiled code of WebAssembly components, in MiB; when it is full, the least recently used
         /// code is removed.
@@ -38,7 +38,7 @@ kernel::settings! {
         /// Whether a WebAssembly component that requests storage gets an empty directory of its own for temporary
         /// files.
         pub scratch: bool,
-        /// Registries from which workloads of other domains may pull images. Without this restriction, a customer could
+        /// Registries from which workloads of other domains may pull images. Without this restriction, a borrower could
         /// reach a service on your network by using its address in an image name.
         pub registries: Vec<String>,
         /// Local images that workloads of other domains may also use, as "name:tag". None by default, since an image
@@ -105,7 +105,7 @@ kernel::settings! {
         /// cluster's pods can't reach this machine. The node then uses the image to start a relay pod, through which
         /// the other pods connect to this machine.
         pub kube_image: String,
-        /// The loopback port from which each machine in the cluster pulls images that are in customers' libraries. The
+        /// The loopback port from which each machine in the cluster pulls images that are in borrowers' libraries. The
         /// node starts a pod on each machine to serve this port. With 0, workloads in this cluster can't use such
         /// images.
         pub kube_image_port: u16,
@@ -117,10 +117,10 @@ kernel::settings! {
         /// The Kubernetes Service through which other networks reach this node, if the daemon runs in the cluster. The
         /// node announces the addresses of the Service's load balancer or node ports.
         pub kube_service: String,
-        /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name that a
-        /// customer defines in a contract needs another Service, which takes up a cluster IP address.
+        /// Maximum number of Kubernetes Services created for borrowers. Each pod needs one. Each service name that a
+        /// borrower defines in a contract needs another Service, which takes up a cluster IP address.
         pub kube_services: u32,
-        /// The PriorityClass for guest pods: customers' pods whose contracts let you take the capacity back after a
+        /// The PriorityClass for guest pods: borrowers' pods whose contracts let you take the capacity back after a
         /// notice period. Give the class a lower priority than the cluster's own pods, so that those pods can preempt
         /// guest pods. The class's preemption policy should be Never. If this setting is empty, guest pods get no
         /// PriorityClass.
@@ -133,7 +133,7 @@ kernel::settings! {
         /// it preempt pods with a lower priority. The class should have the same priority as the class in
         /// runtime.kube-firm-class. If this setting is empty, the node doesn't preempt pods to get that capacity back.
         pub kube_reclaim_class: String,
-        /// The storage class of customers' new volumes. If this setting is empty, they get the cluster's default class.
+        /// The storage class of borrowers' new volumes. If this setting is empty, they get the cluster's default class.
         pub kube_storage_class: String,
         /// The RuntimeClass of pods with NVIDIA GPUs. On k3s, this must be `nvidia`. The pods of partners keep the class
         /// in runtime.oci-runtime, if that is set.

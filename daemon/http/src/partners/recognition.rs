@@ -57,7 +57,7 @@ impl Recognition {
         let find = move |managers: &Managers, now: Time| {
             let interconnect = managers.federation.interconnect();
             let partner = interconnect.with_certificate(&fingerprint, now)?;
-            Some((partner, interconnect.link(&partner)?.web()?.certificates.current.is_some()))
+            Some((partner, interconnect.relationship(&partner)?.web()?.certificates.current.is_some()))
         };
         match (self.agent.read(find).await.ok().flatten(), renewal::presented(chain)) {
             (Some((partner, _)), _) if expected.is_some_and(|expected| expected != partner) => {
@@ -119,7 +119,8 @@ fn namesakes(
         return Err(NoRenewal::Off);
     }
     let interconnect = managers.federation.interconnect();
-    let all = || interconnect.links().filter_map(|(partner, link)| Some((*partner, link.web()?)));
+    let all =
+        || interconnect.relationships().filter_map(|(partner, relationship)| Some((*partner, relationship.web()?)));
     if let Some((_, web)) = all().find(|(partner, _)| Some(*partner) == expected)
         && web.certificates.current.ok_or(NoRenewal::NeverSeen)?.names != names
     {

@@ -134,8 +134,9 @@ pub fn listen(
 async fn report_caller(partners: &Recognition, refused: Unrecognised) {
     // Unrelated gateways can have self-signed certificates with the same names.
     let Some(partner) = refused.namesake.filter(|_| refused.why != NoRenewal::NoAuthority) else { return };
-    let name =
-        move |managers: &Managers, _: Time| Some(managers.federation.interconnect().link(&partner)?.name().to_owned());
+    let name = move |managers: &Managers, _: Time| {
+        Some(managers.federation.interconnect().relationship(&partner)?.name().to_owned())
+    };
     let Ok(Some(name)) = partners.agent.read(name).await else { return };
     let text = format!(
         "a caller claiming to be this partner was refused: its certificate is not the expected one, \

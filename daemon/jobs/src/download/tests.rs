@@ -13,12 +13,12 @@ fn result(task: u32, members: &[&str]) -> Entry {
     let mut builder = Builder::new(Vec::new());
     for member in members {
         let (name, text) = member.split_once(['=', '>']).unwrap();
-        let is_link = member.contains('>');
+        let is_symlink = member.contains('>');
         let name = format!("files/{name}");
         builder.append_pax_extensions([("path", name.as_bytes()), ("linkpath", text.as_bytes())]).unwrap();
-        let content = if is_link { "" } else { text };
+        let content = if is_symlink { "" } else { text };
         let mut header = Header::new_gnu();
-        header.set_entry_type(if is_link { EntryType::Symlink } else { EntryType::Regular });
+        header.set_entry_type(if is_symlink { EntryType::Symlink } else { EntryType::Regular });
         header.set_size(content.len() as u64);
         builder.append_data(&mut header, "short", content.as_bytes()).unwrap();
     }

@@ -37,7 +37,7 @@ pub(super) enum Item {
         size: u64,
         digest: Option<Digest>,
     },
-    Link(PathBuf),
+    Symlink(PathBuf),
 }
 
 impl<'a> Tree<'a> {
@@ -82,13 +82,13 @@ impl<'a> Tree<'a> {
             path = beside(wanted, &self.suffix, conflicts);
         }
 
-        let target = if let Item::Link(target) = &item { target.as_os_str().as_bytes() } else { &[] };
+        let target = if let Item::Symlink(target) = &item { target.as_os_str().as_bytes() } else { &[] };
         let texts = [path.as_os_str().as_bytes(), target].concat();
         // Other programs end a name at a zero byte, and would see a name that nobody has checked.
         ensure!(!texts.contains(&0), "a file has an invalid name");
         self.bytes += texts.len().max(MIN_NAME);
         ensure!(self.bytes <= MAX_NAMES, "there are too many files");
-        if !matches!(item, Item::Link(_)) {
+        if !matches!(item, Item::Symlink(_)) {
             self.builder.append_data(&mut header(&item, attributes, self.now), &path, content)?;
         }
         self.items.insert(path.clone(), (item, attributes));
@@ -99,7 +99,7 @@ impl<'a> Tree<'a> {
         let mut items = Vec::from_iter(&self.items);
         items.sort_by_cached_key(|(path, _)| Reverse(path.components().count()));
         for (path, (item, attributes)) in items {
-            if let Item::Link(target) = item {
+            if let Item::Symlink(target) = item {
                 self.builder.append_link(&mut header(item, *attributes, self.now), path, target)?;
             }
         }
@@ -112,7 +112,7 @@ fn header(item: &Item, Attributes { mode, modified }: Attributes, now: Time) -> 
         // The owner must be able to add the links.
         Item::Folder => (EntryType::Directory, 0, mode.unwrap_or(0o755) | 0o700),
         Item::File { size, .. } => (EntryType::Regular, *size, mode.unwrap_or(0o644)),
-        Item::Link(_) => (EntryType::Symlink, 0, 0o777),
+        Item::Symlink(_) => (EntryType::Symlink, 0, 0o777),
     };
     let mut header = Header::new_gnu();
     header.set_entry_type(kind);

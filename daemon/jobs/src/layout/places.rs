@@ -68,7 +68,7 @@ impl Place {
 
     /// Returns the name for an entry of the workload `id`. Hidden files at the top of the user's `home` count as settings.
     pub fn harmless(&self, kind: &Kind, id: IntentId, home: Option<&Path>) -> Harmless {
-        let leads_out = matches!(kind, Kind::Symlink(target) if !self.may_link_to(target));
+        let leads_out = matches!(kind, Kind::Symlink(target) if !self.may_symlink_to(target));
         let last = self.name.iter().count().saturating_sub(1);
         let mut harmless = Harmless::default();
         for (depth, part) in self.name.iter().enumerate() {
@@ -100,8 +100,9 @@ impl Place {
     }
 
     /// Returns whether a link stays in its folder of results or in the project, and leads to nothing that is trusted.
-    fn may_link_to(&self, target: &Path) -> bool {
-        let resolve = |link: &Path| archive::link_target(link, target).filter(|path| !path.iter().any(is_trusted));
+    fn may_symlink_to(&self, target: &Path) -> bool {
+        let resolve =
+            |symlink: &Path| archive::symlink_target(symlink, target).filter(|path| !path.iter().any(is_trusted));
         let is_visible = |path: PathBuf| path.iter().next().is_some_and(|top| !is_hidden(top));
         self.scope == Scope::Results && resolve(&self.name).is_some()
             || resolve(&self.in_project.join(&self.name)).is_some_and(is_visible)

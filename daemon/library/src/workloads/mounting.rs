@@ -19,12 +19,12 @@ use rear_proto::{
     library::{Blob, JOB_INPUT},
 };
 
-use super::{Customer, Parts, Revision};
+use super::{BorrowerChannel, Parts, Revision};
 use crate::{Library, copy::parse, folders::ask_terms, hosted_manifests, on_disk};
 
 /// The parts of a folder that are being copied or unpacked at once. Most are small, and wait for the disk or the network.
 const PARTS_AT_ONCE: usize = 8;
-/// A customer only hears of the transfer of a job's input if it has at least this many bytes. A smaller one needs no progress bar.
+/// A borrower only hears of the transfer of a job's input if it has at least this many bytes. A smaller one needs no progress bar.
 const LARGE_INPUT: u64 = 16 << 20;
 
 /// Checks that workloads can mount a manifest.
@@ -55,28 +55,33 @@ impl Parts {
     pub(super) async fn mount(&self, revision: &Revision<'_>) -> Result<PathBuf, Refusal> {
         check_mountable(&revision.manifest)?;
         let folder = Folder { item: revision.item.clone(), manifest: revision.digest };
-        let borrower = match &revision.customer {
-            Some(customer) => self.announce(customer, revision, &folder).await,
+        let kept_for = match &revision.borrower {
+            Some(borrower) => self.announce(borrower, revision, &folder).await,
             None => None,
         };
 
         self.library.free_single_files(revision).await?;
         let path =
-            if revision.manifest.is_packed() { self.unpack(revision).await? } else { self.link(revision).await? };
+            if revision.manifest.is_packed() { self.unpack(revision).await? } else { self.hard_link(revision).await? };
 
-        // Only now has the customer proved that it has the files.
-        let is_own_folder = revision.customer.is_none() && revision.item.as_ref() != JOB_INPUT;
-        if borrower.is_some() || is_own_folder {
-            self.library.keep_folder(folder, borrower).await;
+        // Only now has the borrower proved that it has the files.
+        let is_own_folder = revision.borrower.is_none() && revision.item.as_ref() != JOB_INPUT;
+        if kept_for.is_some() || is_own_folder {
+            self.library.keep_folder(folder, kept_for).await;
         }
         Ok(path)
     }
 
-    /// Tells a customer how much is about to be fetched. Returns what to remember about it, if the folder may be kept.
-    async fn announce(&self, customer: &Customer<'_>, revision: &Revision<'_>, folder: &Folder) -> Option<Borrower> {
-        // A customer needn't prove again that it has the files of a version that is kept for it.
+    /// Tells a borrower how much is about to be fetched. Returns what to remember about it, if the folder may be kept.
+    async fn announce(
+        &self,
+        borrower: &BorrowerChannel<'_>,
+        revision: &Revision<'_>,
+        folder: &Folder,
+    ) -> Option<Borrower> {
+        // A borrower needn't prove again that it has the files of a version that is kept for it.
         let folder = folder.clone();
-        if let Some(id) = customer.id
+        if let Some(id) = borrower.id
             && let Some(kept) = self.library.read_folders(move |known| known.kept_version(&folder, id)).await
             && let Some(manifest) = self.library.stored_manifest(kept).await
         {
@@ -89,12 +94,12 @@ impl Parts {
         if revision.item.as_ref() == JOB_INPUT && missing < LARGE_INPUT {
             return None;
         }
-        let terms = ask_terms(customer, revision.digest, missing).await?;
-        Some(Borrower::new(customer.id?, customer.lodger, terms))
+        let terms = ask_terms(borrower, revision.digest, missing).await?;
+        Some(Borrower::new(borrower.id?, borrower.lodger, terms))
     }
 
     /// Gets the files of a manifest that has a blob for each.
-    async fn link(&self, revision: &Revision<'_>) -> Result<PathBuf, Refusal> {
+    async fn hard_link(&self, revision: &Revision<'_>) -> Result<PathBuf, Refusal> {
         self.bring(revision).await?;
         let store = self.library.store().clone();
         let digest = revision.digest;

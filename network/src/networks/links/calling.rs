@@ -1,6 +1,6 @@
 //! Links at the provider of a workload that connects: finds the paths to its peers, and opens the links.
 //!
-//! A connection that gets no link goes through the customer, and breaks when the customer goes offline. So while a path is
+//! A connection that gets no link goes through the borrower, and breaks when the borrower goes offline. So while a path is
 //! being searched, new connections wait for a moment.
 
 use std::collections::BTreeMap;
@@ -250,7 +250,7 @@ impl Networks {
         }
     }
 
-    /// Returns the tokens of the peers that a guest reaches without its customer, each with its path.
+    /// Returns the tokens of the peers that a guest reaches without its borrower, each with its path.
     fn paths_of(&self, guest: &Guest) -> Vec<(Key, Path)> {
         let mut paths = Vec::new();
         let Some(holder) = self.links.guests.values().find(|holder| holder.guest == *guest) else { return paths };

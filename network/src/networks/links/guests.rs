@@ -1,4 +1,4 @@
-//! Links at a provider: holds the permits of customers' workloads, and accepts the links that they allow.
+//! Links at a provider: holds the permits of borrowers' workloads, and accepts the links that they allow.
 
 use kernel::{NodeId, Ticket, planted::Bug};
 use rear_proto::{Code, Refusal};
@@ -25,7 +25,7 @@ impl Networks {
     /// Replaces the permit of a guest.
     pub(in crate::networks) fn hold_permit(&mut self, tables: &dyn Tables, guest: Guest, permit: Option<Permit>) {
         self.links.guests.retain(|_, holder| holder.guest != guest);
-        // This node works out the guest's end itself, so that no customer can claim the end of another one.
+        // This node works out the guest's end itself, so that no borrower can claim the end of another one.
         if let Some(permit) = permit
             && permit.peers.len() <= MAX_PEERS
             && let Some(secret) = tables.secret_of_sale(&guest.contract)

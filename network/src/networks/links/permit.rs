@@ -1,7 +1,7 @@
-//! What a customer allows the provider of one of its workloads.
+//! What a borrower allows the provider of one of its workloads.
 //!
 //! Both providers get a permit of their own, in their contracts' authenticated channels. So a permit needs no signature, and
-//! the customer revokes it by sending the next one.
+//! the borrower revokes it by sending the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::networks::wire::End;
 
 /// Maximum number of peers in a permit. Every change of a replica sends all permits again, so the traffic grows with the
-/// square of this number. The replicas of a larger intent are connected by their customer.
+/// square of this number. The replicas of a larger intent are connected by their borrower.
 pub const MAX_PEERS: usize = 128;
 
 /// Allows links between a workload and its peers.
@@ -33,7 +33,7 @@ pub struct Peer {
     pub is_serving: bool,
 }
 
-/// The customer's record of what it has allowed one workload.
+/// The borrower's record of what it has allowed one workload.
 #[derive(Debug)]
 pub struct Grant {
     contract: ContractId,

@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use archive::LocalFile;
 use tokio::sync::mpsc;
 
-use crate::stamps::{Links, Stamps};
+use crate::stamps::{Stamps, Symlinks};
 
 /// Bytes that are sent at once.
 const PIECE: usize = 256 << 10;
@@ -56,7 +56,7 @@ pub(super) fn list(source: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) 
         };
         unless_removed(visit()).with_context(|| format!("cannot read {}", path.display()))?;
     }
-    let stamps = Stamps::take(entries.iter().map(|(path, _)| path), Links::Kept);
+    let stamps = Stamps::take(entries.iter().map(|(path, _)| path), Symlinks::Kept);
     Ok(Listing { entries, stamps })
 }
 

@@ -78,7 +78,7 @@ impl Copy<'_> {
         match &entry.kind {
             // An existing folder keeps its permissions.
             Kind::Folder if old.is_some_and(|old| old.is_dir()) => {}
-            Kind::Symlink(target) if archive::link_target(inner, target).is_none() => return Ok(Some(LEADS_OUT)),
+            Kind::Symlink(target) if archive::symlink_target(inner, target).is_none() => return Ok(Some(LEADS_OUT)),
             Kind::Folder | Kind::Symlink(_) => self.to.write(Entry { path: name, ..entry })?,
             Kind::File => {
                 // An older file stays until the new one is whole.
@@ -93,7 +93,7 @@ impl Copy<'_> {
                     fs::symlink_metadata(first).is_ok_and(|file| file.is_file() && self.files.contains(first, &file))
                 };
                 let Some(first) = first.filter(is_copied) else { return Ok(Some(LEADS_OUT)) };
-                self.to.link(&first, &name)?;
+                self.to.hard_link(&first, &name)?;
             }
             Kind::Special | Kind::Outside => return Ok(Some("it is a special file, such as a socket, pipe or device")),
         }
@@ -192,8 +192,8 @@ mod tests {
         assert_eq!(fs::metadata(root.join("same")).unwrap().permissions().mode() & 0o7100, 0o100);
         assert_eq!(fs::metadata(&root).unwrap().permissions().mode() & 0o777, 0o700);
 
-        let through_link = archive(&[("a/b/up/deep", EntryType::Symlink, "../../outside")]);
-        assert!(unpack(through_link.as_slice(), None, &root, |_, _| ()).is_err());
+        let through_symlink = archive(&[("a/b/up/deep", EntryType::Symlink, "../../outside")]);
+        assert!(unpack(through_symlink.as_slice(), None, &root, |_, _| ()).is_err());
         assert!(!root.join("deep").is_symlink());
     }
 

@@ -28,12 +28,12 @@ pub fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<
         "there is nothing to scatter, because none of the --each values is the path of an input file: send the files \
          with --in, and give --each their paths relative to the working folder"
     );
-    for link in listing.files.iter().filter(|file| file.path.is_symlink()) {
+    for symlink in listing.files.iter().filter(|file| file.path.is_symlink()) {
         ensure!(
-            !link.path.canonicalize().is_ok_and(|target| is_named(link) || affected.contains(&*target)),
+            !symlink.path.canonicalize().is_ok_and(|target| is_named(symlink) || affected.contains(&*target)),
             "--scatter could separate the link {} from its target: pass --follow-links, or list the link in \
              .tomboloignore",
-            link.name.display()
+            symlink.name.display()
         );
     }
     Ok(listing.files.extract_if(.., |file| is_named(file)).collect())

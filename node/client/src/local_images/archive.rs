@@ -64,7 +64,7 @@ struct Contents {
     documents: BTreeMap<String, Vec<u8>>,
     layers: BTreeMap<String, Layer>,
     /// Docker links to a layer that occurs twice.
-    links: BTreeMap<String, String>,
+    symlinks: BTreeMap<String, String>,
 }
 
 pub(super) fn read(mut input: impl Read, store: &impl Store) -> anyhow::Result<Imported> {
@@ -103,7 +103,7 @@ impl Contents {
             metadata += path.len();
             if let Kind::Symlink(target) | Kind::HardLink(target) = &entry.kind {
                 metadata += target.as_os_str().len();
-                contents.links.insert(path, relative(&target.to_string_lossy()).to_owned());
+                contents.symlinks.insert(path, relative(&target.to_string_lossy()).to_owned());
             } else if entry.kind == Kind::File {
                 let start = head(&mut entry.content, MAX_DOCUMENT).context(NOT_AN_IMAGE)?;
                 if serde_json::from_slice::<serde::de::IgnoredAny>(&start).is_ok() {
@@ -132,7 +132,7 @@ impl Contents {
 
     fn layer(&self, path: &str) -> Option<&Layer> {
         let path = relative(path);
-        self.layers.get(path).or_else(|| self.layers.get(self.links.get(path)?))
+        self.layers.get(path).or_else(|| self.layers.get(self.symlinks.get(path)?))
     }
 
     /// Returns the image for each platform.

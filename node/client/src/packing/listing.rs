@@ -19,7 +19,7 @@ use super::{
     rules::{Entry, Rules, Scope, Verdict},
 };
 use crate::{
-    stamps::{Links, Stamps},
+    stamps::{Stamps, Symlinks},
     text::{count, listed_paths, size},
 };
 
@@ -81,7 +81,7 @@ pub struct Walk<'a> {
     files: BTreeMap<PathBuf, File>,
     left_out: Vec<PathBuf>,
     /// The links whose targets must arrive too.
-    links: Vec<File>,
+    symlinks: Vec<File>,
     replaced: Option<PathBuf>,
     /// The folders that are being listed, without links.
     open: Vec<PathBuf>,
@@ -93,7 +93,7 @@ impl File {
         Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp: Stamp::of_file(metadata) }
     }
 
-    pub const fn is_link(&self) -> bool {
+    pub const fn is_symlink(&self) -> bool {
         !self.is_folder && self.stamp.is_none()
     }
 }
@@ -111,7 +111,7 @@ pub(crate) fn bytes_of(files: &[File]) -> u64 {
 /// Returns the state that files had when they were listed.
 pub(crate) fn stamps_of<'a>(files: impl IntoIterator<Item = &'a File>) -> Stamps {
     let regular = files.into_iter().filter(|file| file.stamp.is_some());
-    Stamps::of(regular.map(|file| (file.path.clone(), file.stamp)), Links::Kept)
+    Stamps::of(regular.map(|file| (file.path.clone(), file.stamp)), Symlinks::Kept)
 }
 
 impl Listing {
@@ -145,7 +145,7 @@ impl<'a> Walk<'a> {
             doubtful: Vec::new(),
             files: BTreeMap::new(),
             left_out: Vec::new(),
-            links: Vec::new(),
+            symlinks: Vec::new(),
             replaced: None,
             open: Vec::new(),
         }
@@ -187,7 +187,7 @@ impl<'a> Walk<'a> {
 
     pub fn finish(mut self) -> anyhow::Result<Listing> {
         self.report_undecided()?;
-        self.check_links()?;
+        self.check_symlinks()?;
         let Self { files, mut left_out, replaced, .. } = self;
         left_out.retain(|name| !files.contains_key(name));
         left_out.sort();
@@ -220,9 +220,9 @@ impl<'a> Walk<'a> {
         let real = found.path();
         let name = source.name.join(below);
         let kind = found.file_type().with_context(|| unreadable(&real))?;
-        let is_link_kept = self.rules.purpose == Purpose::Packages
+        let is_symlink_kept = self.rules.purpose == Purpose::Packages
             || self.rules.purpose == Purpose::Container && scope == Scope::Installed;
-        let is_checked = kind.is_symlink() && !is_link_kept;
+        let is_checked = kind.is_symlink() && !is_symlink_kept;
         let target = if is_checked { self.followed(source, &real, below)? } else { None };
 
         let is_folder = target.as_ref().map_or(kind.is_dir(), |target| target.is_dir());
@@ -263,17 +263,17 @@ impl<'a> Walk<'a> {
                 return Ok(());
             }
         } else if is_checked && !is_followed && has_content(&file.path) {
-            self.links.push(file.clone());
+            self.symlinks.push(file.clone());
         }
         self.insert(file, source.replaces)
     }
 
     /// Returns the target of a link, if that is sent in its place.
-    fn followed(&mut self, source: &Source, link: &Path, below: &Path) -> anyhow::Result<Option<PathBuf>> {
-        let target = if matches!(self.following, Following::None) { None } else { self.target_of(link) };
+    fn followed(&mut self, source: &Source, symlink: &Path, below: &Path) -> anyhow::Result<Option<PathBuf>> {
+        let target = if matches!(self.following, Following::None) { None } else { self.target_of(symlink) };
         let Some(target) = target.filter(|target| has_content(target)) else { return Ok(None) };
         if let Following::Permitted(Permitted { project, allowed }) = &self.following {
-            let is_inside = archive::link_target(below, &fs::read_link(link)?).is_some();
+            let is_inside = archive::symlink_target(below, &fs::read_link(symlink)?).is_some();
             if is_inside && self.rules.travels_with(&source.root, &target)? {
                 return Ok(None);
             }
@@ -286,25 +286,25 @@ impl<'a> Walk<'a> {
     }
 
     /// Refuses links that work here, but wouldn't at the provider.
-    fn check_links(&mut self) -> anyhow::Result<()> {
-        let is_sent = |link: &&File| self.files.get(&link.name).is_some_and(|file| file.path == link.path);
-        let broken = self.links.iter().filter(is_sent).filter(|link| self.resolve(link, MAX_HOPS).is_none());
-        let broken: Vec<_> = broken.map(|link| &link.path).collect();
-        let Some(link) = broken.iter().min() else { return Ok(()) };
-        let target = link.canonicalize()?;
+    fn check_symlinks(&mut self) -> anyhow::Result<()> {
+        let is_sent = |symlink: &&File| self.files.get(&symlink.name).is_some_and(|file| file.path == symlink.path);
+        let broken = self.symlinks.iter().filter(is_sent).filter(|symlink| self.resolve(symlink, MAX_HOPS).is_none());
+        let broken: Vec<_> = broken.map(|symlink| &symlink.path).collect();
+        let Some(symlink) = broken.iter().min() else { return Ok(()) };
+        let target = symlink.canonicalize()?;
         let target = target.display();
         let remedy = match self.following {
             Following::None => {
                 // A line such as `data/` only matches a link that is followed.
                 let mut lines = String::new();
-                for (folder, name) in broken.iter().filter_map(|link| link.parent().zip(link.file_name())) {
+                for (folder, name) in broken.iter().filter_map(|symlink| symlink.parent().zip(symlink.file_name())) {
                     if !self.rules.travels_with(folder, &folder.join(name))? {
                         lines += &format!("add !/{} to {} and ", name.display(), folder.join(RULES).display());
                     }
                 }
                 format!("{lines}pass --follow-links to send copies of the targets, or ")
             }
-            Following::Permitted(_) if !link.starts_with(link.canonicalize()?) => {
+            Following::Permitted(_) if !symlink.starts_with(symlink.canonicalize()?) => {
                 format!("add '--allow {target}' to send a copy, or ")
             }
             Following::Permitted(_) | Following::All => String::new(),
@@ -312,14 +312,14 @@ impl<'a> Walk<'a> {
         let others = if broken.len() > 1 { format!(", like {} more", broken.len() - 1) } else { String::new() };
         bail!(
             "the link {} to {target} would be broken at the provider{others}: {remedy}list the link in {RULES}",
-            link.display()
+            symlink.display()
         )
     }
 
     /// Returns the name that a link leads to among the listed files.
-    fn resolve(&self, link: &File, hops: usize) -> Option<PathBuf> {
-        let mut name = link.name.parent()?.to_owned();
-        for part in fs::read_link(&link.path).ok()?.components() {
+    fn resolve(&self, symlink: &File, hops: usize) -> Option<PathBuf> {
+        let mut name = symlink.name.parent()?.to_owned();
+        for part in fs::read_link(&symlink.path).ok()?.components() {
             match part {
                 Component::CurDir => {}
                 Component::ParentDir => name = name.parent()?.to_owned(),
@@ -327,7 +327,7 @@ impl<'a> Walk<'a> {
                     name.push(part);
                     let (_, file) =
                         self.files.range(name.clone()..).next().filter(|(path, _)| path.starts_with(&name))?;
-                    if file.name == name && file.is_link() {
+                    if file.name == name && file.is_symlink() {
                         name = self.resolve(file, hops.checked_sub(1)?)?;
                     }
                 }
@@ -338,15 +338,15 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns where a link leads; `None` for a folder above the link, which would be followed for ever.
-    fn target_of(&self, link: &Path) -> Option<PathBuf> {
-        let target = link.canonicalize().ok()?;
+    fn target_of(&self, symlink: &Path) -> Option<PathBuf> {
+        let target = symlink.canonicalize().ok()?;
         if self.open.iter().any(|folder| folder.starts_with(&target)) { None } else { Some(target) }
     }
 
     fn insert(&mut self, file: File, replaces: bool) -> anyhow::Result<()> {
         match self.files.get(&file.name) {
             Some(known) if known.is_folder && file.is_folder => return Ok(()),
-            Some(known) if file.is_link() && file.path.canonicalize().is_ok_and(|path| path == known.path) => {
+            Some(known) if file.is_symlink() && file.path.canonicalize().is_ok_and(|path| path == known.path) => {
                 return Ok(());
             }
             Some(known) if known.path.canonicalize().is_ok_and(|path| path == file.path) => {}

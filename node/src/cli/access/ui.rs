@@ -41,37 +41,37 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
         let body = TokenBody { name: name.clone(), user: None, scope: Scope::Read, ttl: Some(args.ttl) };
         let NewToken { token, .. } = response::read(&client.post(routes::tokens(), &body).await?)?;
         let revoke = format!("to disable this link, run `tombolo token revoke {}`", shell_words::quote(&name));
-        return show(global, &client.link(&format!("token={token}&scope=read")), &revoke);
+        return show(global, &client.dashboard_url(&format!("token={token}&scope=read")), &revoke);
     }
     let tunnel = tunnel(client.port());
     let is_here = tunnel.is_none() && !args.print && !global.json() && has_screen();
-    let link = async |ttl| {
+    let url = async |ttl| {
         let session = client.post(routes::sessions(), &SessionBody { ttl }).await?;
         let SessionCode { code, .. } = response::read(&session)?;
-        anyhow::Ok(client.link(&format!("login={code}")))
+        anyhow::Ok(client.dashboard_url(&format!("login={code}")))
     };
     if is_here {
-        let link = link(None).await?;
-        if open(&link) {
-            return show(global, &link, "opening the dashboard in your browser; the link only works once");
+        let url = url(None).await?;
+        if open(&url) {
+            return show(global, &url, "opening the dashboard in your browser; the link only works once");
         }
     }
-    let link = link(Some(BY_HAND)).await?;
+    let url = url(Some(BY_HAND)).await?;
     let place = if let Some(tunnel) = tunnel {
         terminal::eprint_line(&format!("run this on the machine with your browser: {tunnel}"));
         "there"
     } else {
         "in a browser on this machine"
     };
-    show(global, &link, &format!("open this link {place} within 10 minutes; it works once"))
+    show(global, &url, &format!("open this link {place} within 10 minutes; it works once"))
 }
 
-fn show(global: &Global, link: &str, remark: &str) -> anyhow::Result<()> {
+fn show(global: &Global, url: &str, remark: &str) -> anyhow::Result<()> {
     if global.json() {
-        return Ok(terminal::print_line(&json!({ "url": link }).to_string())?);
+        return Ok(terminal::print_line(&json!({ "url": url }).to_string())?);
     }
     terminal::eprint_line(remark);
-    Ok(terminal::print_line(link)?)
+    Ok(terminal::print_line(url)?)
 }
 
 /// Returns the command that leads a port of the user's machine to this one, if this command runs over SSH or in a pod.

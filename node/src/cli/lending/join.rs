@@ -48,7 +48,7 @@ use crate::{
     terminal,
 };
 
-/// Longest wait for the lender's offers: they follow the partnership after three round trips.
+/// Longest wait for the provider's offers: they follow the partnership after three round trips.
 const OFFERS_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Args)]
@@ -151,20 +151,20 @@ async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Resu
     Err(error)
 }
 
-/// Waits for a lender's offers, and describes them.
+/// Waits for a provider's offers, and describes them.
 async fn describe_loan(
     global: &Global,
     node: &ReadyNode<'_>,
     response: &Value,
-    lender: &Partner,
+    provider: &Partner,
 ) -> anyhow::Result<()> {
     let client = node.client()?;
     let (offers, busy) =
-        timeout(OFFERS_TIMEOUT, offers_of(&client, lender)).await.ok().transpose()?.unwrap_or_default();
+        timeout(OFFERS_TIMEOUT, offers_of(&client, provider)).await.ok().transpose()?.unwrap_or_default();
     if global.json() {
         return terminal::print_json(&json!({ "lender": response, "offers": offers }));
     }
-    let name = lender.name.cell();
+    let name = provider.name.cell();
     let is_busy = offers.is_empty();
     let offers: Vec<&Flavour> = if is_busy { &busy } else { &offers }.iter().collect();
     if offers.is_empty() {
@@ -209,17 +209,17 @@ async fn print_retention(client: &Client) -> anyhow::Result<()> {
     Ok(notices.iter().try_for_each(|notice| terminal::print_line(&fact("data", &notice.cell())))?)
 }
 
-/// Waits until the lender has offers for this node. Returns the free ones, and those that are full or paused.
-async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<(Vec<Flavour>, Vec<Flavour>)> {
-    let query = DiscoverBody { selector: format!("kind=K8Slice, domain={}", lender.key), limit: None, explain: true };
-    let is_lenders = |offer: &Flavour| lender.supernodes.iter().any(|supernode| supernode.node == offer.owner);
+/// Waits until the provider has offers for this node. Returns the free ones, and those that are full or paused.
+async fn offers_of(client: &Client, provider: &Partner) -> anyhow::Result<(Vec<Flavour>, Vec<Flavour>)> {
+    let query = DiscoverBody { selector: format!("kind=K8Slice, domain={}", provider.key), limit: None, explain: true };
+    let is_from_provider = |offer: &Flavour| provider.supernodes.iter().any(|supernode| supernode.node == offer.owner);
     wait::until(async || {
         let found: Discovered = response::read(&client.post(routes::discover(), &query).await?)?;
         let free: Vec<_> = found.candidates.into_iter().map(|candidate| candidate.seen.flavour).collect();
         let others =
             found.ruled_out.into_iter().filter(|offer| offer.filter.is_some()).map(|offer| offer.candidate.flavour);
         let busy: Vec<_> =
-            others.filter(|flavour| is_lenders(flavour) && flavour.characteristics.runtimes.is_some()).collect();
+            others.filter(|flavour| is_from_provider(flavour) && flavour.characteristics.runtimes.is_some()).collect();
         let has_offers = !free.is_empty() || !busy.is_empty();
         Ok(has_offers.then_some((free, busy)))
     })

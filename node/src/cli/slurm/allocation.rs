@@ -34,7 +34,7 @@ const NOTICE_PARTS: u32 = 4;
 const UNLIMITED: Span = Span::secs(365 * 86_400);
 /// The end of the time before SIGKILL, which is kept for removing the node's files.
 const CLEANUP_GRACE: Duration = Duration::from_secs(3);
-/// Time for the ends of the last contracts to reach their customers.
+/// Time for the ends of the last contracts to reach their borrowers.
 const FAREWELL_GRACE: Duration = Duration::from_millis(500);
 const WORK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -189,7 +189,7 @@ async fn until_idle(agent: &AgentHandle, idle: Duration) -> anyhow::Result<bool>
     Ok(has_worked)
 }
 
-/// Stops all tasks, and waits until their customers have their results and checkpoints.
+/// Stops all tasks, and waits until their borrowers have their results and checkpoints.
 async fn drain(agent: &AgentHandle) {
     daemon::shutdown::drain(agent).await;
     sleep(FAREWELL_GRACE).await;

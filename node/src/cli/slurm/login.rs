@@ -139,7 +139,7 @@ fn offer(args: &AutoArgs, time_limit: Option<Span>) -> Offer {
     offer
 }
 
-/// Returns the folder in which results wait for their customers.
+/// Returns the folder in which results wait for their borrowers.
 fn undelivered(args: &AutoArgs) -> std::io::Result<PathBuf> {
     std::path::absolute(args.logs.join("undelivered"))
 }

@@ -34,7 +34,7 @@ pub(super) struct Description {
     pub(super) offers: Vec<Offer>,
     /// The names of the kinds of programs that it runs itself.
     pub(super) runtimes: Vec<String>,
-    /// The folder in which results wait for their customers.
+    /// The folder in which results wait for their borrowers.
     pub(super) undelivered: PathBuf,
 }
 

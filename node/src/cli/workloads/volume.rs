@@ -152,7 +152,7 @@ async fn list(global: &Global, ListArgs { hosted, table }: &ListArgs) -> anyhow:
         return Ok(());
     }
     let mut hosted: Vec<HostedVolume> = global.client()?.read(routes::hosted_volumes()).await?;
-    hosted.retain(|volume| volume.customer.is_some());
+    hosted.retain(|volume| volume.borrower.is_some());
     if !hosted.is_empty() {
         terminal::print_line("\nstored here for others:")?;
         tables::print(&tables::HOSTED_VOLUMES, &hosted)?;

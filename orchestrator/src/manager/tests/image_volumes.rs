@@ -147,7 +147,7 @@ fn other_resources_get_a_new_contract_at_the_same_place() {
     assert!(problem.contains("with fewer resources"), "{problem}");
     assert!(problem.contains("which deletes"), "{problem}");
     assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(4), 5)));
-    // Fewer resources don't help while the lender has paused.
+    // Fewer resources don't help while the provider has paused.
     super::preemption::refuse(&mut harness, 4, Some(manager_messages::Outlook::Closed { left: None }));
     let reason = harness.view().reason.unwrap();
     assert!(!reason.contains("with fewer resources"), "{reason}");

@@ -21,7 +21,7 @@ fn preempted(intent: Intent) -> Harness {
     harness
 }
 
-/// Refuses many orders for the files, as a lender does that is switched off.
+/// Refuses many orders for the files, as a provider does that is switched off.
 fn assert_waits(harness: &mut Harness) {
     for _ in 0..20 {
         let (request, _) = (0..3).find_map(|_| asked(&harness.wake())).unwrap();

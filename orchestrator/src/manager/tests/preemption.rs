@@ -134,7 +134,7 @@ fn a_timeout_does_not_keep_an_intent_from_preempting() {
 }
 
 #[test]
-fn the_default_wait_lasts_until_a_lender_reopens_if_that_is_within_a_week() {
+fn the_default_wait_lasts_until_a_provider_reopens_if_that_is_within_a_week() {
     for (wait, left, expected) in [
         (None, Some(7200), 7290),
         (Some(60), Some(7200), 60),
@@ -199,7 +199,7 @@ fn a_turn_reserves_one_machine_where_only_new_intents_preempt() {
 }
 
 #[test]
-fn the_whole_queue_waits_for_a_lender_that_reopens() {
+fn the_whole_queue_waits_for_a_provider_that_reopens() {
     let mut harness = Harness::new();
     let closed = Some(Outlook::Closed { left: Some(Span::secs(7200)) });
     harness.submit_intent(server(1));
@@ -219,7 +219,7 @@ fn the_whole_queue_waits_for_a_lender_that_reopens() {
 
 #[test]
 fn a_database_gets_a_slot_of_a_job_on_the_machine_with_its_data() {
-    // This is also the outlook at a lender that has no room.
+    // This is also the outlook at a provider that has no room.
     let full = Some(Outlook::Closed { left: None });
     for (machine, outlook, gives_way) in [(5, None, true), (6, None, false), (5, full, true)] {
         let mut harness = running(database());
@@ -272,7 +272,7 @@ fn an_eviction_explains_the_wait_while_the_known_offer_still_looks_full() {
 }
 
 #[test]
-fn an_eviction_explains_the_wait_while_the_lender_is_closed() {
+fn an_eviction_explains_the_wait_while_the_provider_is_closed() {
     for intent in [database(), server(1)] {
         let mut harness = running(intent);
         let request = RequestId(1);
@@ -286,7 +286,7 @@ fn an_eviction_explains_the_wait_while_the_lender_is_closed() {
 }
 
 #[test]
-fn the_wait_for_a_lender_survives_a_restart() {
+fn the_wait_for_a_provider_survives_a_restart() {
     let mut harness = Harness::new();
     harness.submit_intent(server(1));
     refuse(&mut harness, 1, Some(Outlook::Closed { left: Some(LONG) }));

@@ -128,9 +128,9 @@ fn survey_gives_every_job_in_the_queue_the_true_reason() {
     assert_eq!(harness.manager.intents_to_survey(), [(ID, false)]);
 
     // The lack of an engine on this node only matters if no other provider can run the job.
-    for (lender, names_own) in [(offering("oci tasks", 4, 1, Some(1)), false), (offering("wasm", 4, 4, None), true)] {
+    for (provider, names_own) in [(offering("oci tasks", 4, 1, Some(1)), false), (offering("wasm", 4, 4, None), true)] {
         let own = Provider { name: "this node".into(), is_this_node: true, ..offering("wasm", 4, 4, None) };
-        survey(&mut harness, &[own, lender]);
+        survey(&mut harness, &[own, provider]);
         let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
         assert_eq!(problem.contains("this node can't run containers"), names_own, "{problem}");
         assert!(!problem.starts_with("this node"), "{problem}");
@@ -145,7 +145,7 @@ fn server(fields: &str, place: &str) -> Intent {
 }
 
 #[test]
-fn survey_names_a_lender_that_offers_nothing() {
+fn survey_names_a_provider_that_offers_nothing() {
     let mut harness = queued(server("image: box", ""));
     survey(&mut harness, &[Provider { limits: vec![cores(4)], ..absent(Access::Open) }]);
     let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
@@ -155,17 +155,17 @@ fn survey_names_a_lender_that_offers_nothing() {
 #[test]
 fn survey_names_the_limit_of_a_loan_that_a_server_exceeds() {
     let mut harness = queued(server("image: box", ""));
-    let mut lender = offering("oci", 4, 4, None);
-    lender.offers[0].limit = Some(Resources { cpu: Quantity::millis(500), ..cores(4) });
+    let mut provider = offering("oci", 4, 4, None);
+    provider.offers[0].limit = Some(Resources { cpu: Quantity::millis(500), ..cores(4) });
     let small = Provider { name: "carla".into(), ..offering("oci", 0, 0, None) };
-    survey(&mut harness, &[small.clone(), lender.clone()]);
+    survey(&mut harness, &[small.clone(), provider.clone()]);
     assert_eq!(
         harness.manager.standing(&ID).unwrap().problem.unwrap(),
         "no provider can run web: it is too large for the loan from ben: it needs 1 core, but the limit is cpu=500m \
          (request less, or ask for a higher limit); it is too large for carla: it needs 1 core, but the offer has 0 cores in total"
     );
     // Waiting helps if another provider is merely full.
-    survey(&mut harness, &[lender, Provider { name: "carla".into(), ..offering("oci", 4, 0, None) }]);
+    survey(&mut harness, &[provider, Provider { name: "carla".into(), ..offering("oci", 4, 0, None) }]);
     assert!(harness.manager.standing(&ID).unwrap().problem.unwrap().starts_with("no node for containers has 1 core"));
 }
 

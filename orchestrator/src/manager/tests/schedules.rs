@@ -250,7 +250,7 @@ fn a_schedule_shows_its_next_run_and_points_to_the_log_of_the_latest() {
 }
 
 #[test]
-fn a_run_waits_until_its_lender_reopens_or_its_own_deadline() {
+fn a_run_waits_until_its_provider_reopens_or_its_own_deadline() {
     for (start_within, expected) in [(None, 7290), (Some(600), 600)] {
         let mut harness = Harness::new();
         let mut site = Intent { workloads: Vec::new(), ..site() };
@@ -261,7 +261,7 @@ fn a_run_waits_until_its_lender_reopens_or_its_own_deadline() {
         harness.handle(Input::Submit { ticket: Ticket(1), id, intent, contract: None });
         preemption::refuse(&mut harness, 1, Some(manager_messages::Outlook::Closed { left: Some(Span::secs(7200)) }));
         assert_eq!(harness.manager.standing(&id).unwrap().deadline, Some(harness.now + Span::secs(expected)));
-        assert!(harness.manager.schedules(ID)[0].runs[0].awaits_lender);
+        assert!(harness.manager.schedules(ID)[0].runs[0].awaits_provider);
     }
 }
 

@@ -18,7 +18,7 @@ fn run_story(harness: &mut Harness, path: OrderPath) -> RequestId {
         harness.handle(Input::Recorded { trace: Trace::Own(request.0), step });
     }
     harness.now = harness.now + Span::millis(60);
-    // A consumer only knows its contract with the neighbouring node.
+    // A borrower only knows its contract with the neighbouring node.
     let price = rate();
     harness.handle(Input::Manager(ToOrchestrator::Ready {
         request,
@@ -61,7 +61,7 @@ fn story_number_matches_order_path() {
 }
 
 #[test]
-fn a_consumer_shows_no_node_beyond_the_border() {
+fn a_borrower_shows_no_node_beyond_the_border() {
     for path in [OrderPath::Abroad, OrderPath::Catalogue] {
         let mut harness = Harness::new();
         run_story(&mut harness, path);
@@ -81,7 +81,7 @@ fn a_story_is_complete_after_a_restart() {
 }
 
 #[test]
-fn phases_over_a_border_end_with_the_consumers_own_steps() {
+fn phases_over_a_border_end_with_the_borrowers_own_steps() {
     let mut harness = Harness::new();
     run_story(&mut harness, OrderPath::Abroad);
     let times = harness.view().times;

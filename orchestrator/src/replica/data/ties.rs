@@ -438,7 +438,7 @@ impl Placer {
         let Some(&data) = set[index].needed_data() else { return false };
         let is_behind_collector = set.replicas.is_behind_collector(index);
         let replica = &mut set.replicas[index];
-        replica.note_lenders_refusal(refusal);
+        replica.note_providers_refusal(refusal);
         let has_own_data = replica.has_data_to_find();
 
         // A replica that can do without its data only asks for it a limited number of times.
@@ -587,7 +587,7 @@ impl DataWait {
 
         if replica.waits_for_files() {
             // Don't suggest --delete-data, which would also delete the volumes of other services that wait for this
-            // lender.
+            // provider.
             let key = replica.ephemeral_key();
             let remedy =
                 format!(". To start the workload elsewhere without its files, submit it with {key} and --replace");

@@ -138,8 +138,8 @@ impl ReplicaSet {
         for replica in self.replicas.iter() {
             // In a chain of waiting replicas, the first link explains the most: it waits for a replica that isn't
             // waiting itself.
-            let is_first_link = self.replicas.awaited(&self.intent, replica).any(|(other, _)| !other.awaits_others);
-            if is_first_link && let Some(wait) = self.replicas.order_wait(&self.intent, replica) {
+            let is_first_in_chain = self.replicas.awaited(&self.intent, replica).any(|(other, _)| !other.awaits_others);
+            if is_first_in_chain && let Some(wait) = self.replicas.order_wait(&self.intent, replica) {
                 return Some(format!("workload '{}' {wait}", replica.workload.name));
             }
         }

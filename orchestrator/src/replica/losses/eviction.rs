@@ -18,7 +18,7 @@ impl Replica {
         if self.request() == Some(*request) { Some(explanation.clone()) } else { None }
     }
 
-    /// Returns the provider's explanation, if an evicted replica waits while a lender is closed. A closed lender gets no
+    /// Returns the provider's explanation, if an evicted replica waits while a provider is closed. A closed provider gets no
     /// orders, so it can't repeat its refusal.
     pub(in crate::replica) fn eviction_behind_closure(&self) -> Option<&str> {
         let is_closed = matches!(self.course.outlook, Some((_, Outlook::Closed { .. })));

@@ -43,7 +43,7 @@ impl Replica {
     }
 
     /// Returns the price of the replica's present or latest place, if that is a free loan: it costs nothing, and the
-    /// lender may take it back.
+    /// provider may take it back.
     pub(in crate::replica) fn loan_price(&self) -> Option<Rate> {
         let Some(place) = self.place() else { return self.course.loan_price };
         let price = place.price?;
@@ -81,11 +81,11 @@ impl Replica {
         }
     }
 
-    /// Makes a container that has lost its contract ask the same lender first, since this node may have missed
+    /// Makes a container that has lost its contract ask the same provider first, since this node may have missed
     /// a notice.
     pub(in crate::replica) fn suspect_preemption(&mut self) {
         // After a restart, this node doesn't know whether the contract had a notice period. It also has yet to find the
-        // lender, which takes more retries.
+        // provider, which takes more retries.
         let is_reclaiming = self.place().is_none() && matches!(self.on(), Some(Placement::Remote(_)));
         let is_guest = self.place().is_some_and(|place| place.notice.is_some());
 
@@ -98,9 +98,9 @@ impl Replica {
         }
     }
 
-    /// Learns from a refusal by the lender that has the replica's data whether the lender only needs its machine for
+    /// Learns from a refusal by the provider that has the replica's data whether the provider only needs its machine for
     /// the moment, or has ended the loan.
-    pub(in crate::replica) fn note_lenders_refusal(&mut self, refusal: &Refusal) {
+    pub(in crate::replica) fn note_providers_refusal(&mut self, refusal: &Refusal) {
         if matches!(self.outlook(), Some(Outlook::Closed { .. } | Outlook::NextInLine)) {
             self.note_preemption();
         } else if refusal.code() == Code::NotShared

@@ -1,8 +1,8 @@
 //! Replicas for which a full provider is making room.
 //!
-//! A *standby order* asks a full provider to keep the capacity that it frees for this buyer. REAR places the order, and
+//! A *standby order* asks a full provider to keep the capacity that it frees for this borrower. REAR places the order, and
 //! each further search of the replica repeats it. The *outlook* of a search is what it has found to wait for: guests
-//! that are leaving, an accepted standby order, or a lender that is *closed*, because it has paused or is outside its
+//! that are leaving, an accepted standby order, or a provider that is *closed*, because it has paused or is outside its
 //! lending hours.
 
 use kernel::{RequestId, Resources, Span, Time};
@@ -23,7 +23,7 @@ use crate::{
 };
 
 impl Replicas {
-    /// Returns a replica's latest search, if that has found its lender closed.
+    /// Returns a replica's latest search, if that has found its provider closed.
     pub(crate) fn closure(&self) -> Option<(RequestId, Outlook)> {
         self.iter()
             .filter_map(|replica| replica.course.outlook)
@@ -116,7 +116,7 @@ impl Placer {
         let request = set[index].request();
         set[index].course.outlook.take_if(|(search, _)| Some(*search) != request);
         if let Some(Outlook::Closed { left: Some(left) }) = set[index].outlook() {
-            self.queue.await_lender(cx, set, left);
+            self.queue.await_provider(cx, set, left);
         }
 
         let repeat_order_after = if set[index].stands_by() { refusal.retry_after } else { None };
@@ -158,7 +158,7 @@ impl Placer {
         }
     }
 
-    /// Tells an intent that waits in the line what the first intent of its queue has found: that the lender is closed
+    /// Tells an intent that waits in the line what the first intent of its queue has found: that the provider is closed
     /// or, if `closure` is `None`, that it no longer is.
     pub(crate) fn share_closure(
         &mut self,
@@ -175,7 +175,7 @@ impl Placer {
             }
         }
         if let Some((_, Outlook::Closed { left: Some(left) })) = closure {
-            self.queue.await_lender(cx, set, left);
+            self.queue.await_provider(cx, set, left);
         }
     }
 

@@ -108,7 +108,7 @@ impl Placer {
         }
 
         // If the provider asks for a retry, the other replicas keep what they have. Either the provider limits the
-        // concurrent orders of one buyer, and accepts this order after the others. Or it is making room, and its guests
+        // concurrent orders of one borrower, and accepts this order after the others. Or it is making room, and its guests
         // must not get back the capacity that the other replicas hold.
         if refusal.retry_after.is_some() && set.replicas.iter().any(Replica::may_get_capacity) {
             set[index].is_queued = true;

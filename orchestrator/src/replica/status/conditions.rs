@@ -220,7 +220,7 @@ impl Placer {
             Code::PriceTooLow => {
                 format!("the offers for {name} cost more than its maximum price: {}", cut(&refusal.text()))
             }
-            // Keep this short, because a survey is about to name the lender and the resource.
+            // Keep this short, because a survey is about to name the provider and the resource.
             Code::QuotaExceeded
                 if replica.is_slot() && self.queue.is_queued_job(set) && self.queue.survey().is_none() =>
             {
@@ -276,7 +276,7 @@ impl Placer {
         let text = self.sentence(set, replica, &trouble);
         let change = if matches!(trouble, Trouble::Lost(_)) { Change::Lost(text) } else { Change::Waiting(text) };
         if replica.course.outlook.is_some_and(|(_, outlook)| matches!(outlook, Outlook::Closed { .. })) {
-            // The text counts down the minutes until the lender opens. Replace the previous wait, or the changing
+            // The text counts down the minutes until the provider opens. Replace the previous wait, or the changing
             // texts would displace all other events.
             set.events.drop_wait(&set.replicas[index].workload.name);
         }

@@ -91,8 +91,8 @@ impl Search {
         }
 
         let is_collector = self.options.only_collects && !self.storage.is_zero();
-        let partition = if is_collector && is_full_lender(flavour, &self.selector.need()) {
-            // A full lender runs a collector on top of its offer, if the order is for nothing but storage.
+        let partition = if is_collector && is_full_provider(flavour, &self.selector.need()) {
+            // A full provider runs a collector on top of its offer, if the order is for nothing but storage.
             Resources { storage: self.storage, ..Resources::default() }
         } else {
             partition_for(flavour, &self.need())?
@@ -102,7 +102,7 @@ impl Search {
 }
 
 /// Returns whether an offer has no room for a collector, but would run one anyway.
-fn is_full_lender(flavour: &Flavour, need: &Resources) -> bool {
+fn is_full_provider(flavour: &Flavour, need: &Resources) -> bool {
     flavour.lending.notice.is_some()
         && !flavour.properties.is_from_cluster()
         && !partition::covering(flavour, need).is_ok_and(|part| shows_room_for(flavour, &part))

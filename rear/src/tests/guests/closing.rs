@@ -148,7 +148,7 @@ fn probe_for_more_storage_is_no_collector_and_gets_no_notice() {
         is_probe: true,
         workload: None,
         name: allocation(1),
-        customer: Box::new(Customer::Foreign),
+        borrower: Box::new(Borrower::Foreign),
         domain: DomainKey([MIRA; 32]),
         standby: None,
         trace: Trace::None,

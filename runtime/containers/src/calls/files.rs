@@ -2,7 +2,7 @@
 //!
 //! Volumes are read as a stream (`volumes.rs`).
 //!
-//! Other archives wait in a temporary file: Docker locks a container during these calls, so a slow customer could otherwise prevent the
+//! Other archives wait in a temporary file: Docker locks a container during these calls, so a slow borrower could otherwise prevent the
 //! measurement and the removal of its pod. Each pod has one such file at a time, within its limit on the disk; pods that share
 //! the storage of their contract have one together. No file takes a disk below its floor.
 
@@ -75,7 +75,7 @@ impl Workload {
         })
     }
 
-    /// Unpacks the customer's archive into a folder of the container.
+    /// Unpacks the borrower's archive into a folder of the container.
     pub(crate) async fn write_files(self: &Arc<Self>, name: String, path: &str) -> Answer {
         let destination = match self.destination(&name, path).await {
             Ok(destination) => destination,
@@ -86,7 +86,7 @@ impl Workload {
             let _turn = workload.copying.lock().await;
             let line = workload.upload(&name, destination, &mut stream).await.err();
             stream.write_all(format!("{}\n", line.as_deref().unwrap_or(COPIED)).as_bytes()).await?;
-            // The customer may still be sending, and must get the line all the same.
+            // The borrower may still be sending, and must get the line all the same.
             tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
         })
     }
@@ -230,7 +230,7 @@ fn not_stored(error: &io::Error) -> String {
     "the provider cannot store the files".to_owned()
 }
 
-/// Returns the customer's part of an error of the engine.
+/// Returns the borrower's part of an error of the engine.
 fn refusal(error: &Error) -> String {
     tracing::debug!(%error, "cannot copy files of a container");
     known_reason(&message(error)).map_or_else(|| public_message(error), str::to_owned)

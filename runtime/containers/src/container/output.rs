@@ -44,7 +44,7 @@ impl Workload {
         end
     }
 
-    /// Stores where the output of this run of the pod begins in the log of a container that is reused. The customer already has the
+    /// Stores where the output of this run of the pod begins in the log of a container that is reused. The borrower already has the
     /// lines before that, so a restarted node must not copy them again.
     pub(crate) async fn save_start_of_output(&self, name: &str, prefix: &str) {
         let start = serde_json::to_vec(&self.end_of_output(name).await).unwrap_or_default();

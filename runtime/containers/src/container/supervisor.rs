@@ -57,7 +57,7 @@ impl Supervisor<'_> {
             self.member.wants_restart.send_replace(false);
             let next = match self.run_once(started, Purpose::Run).await {
                 _ if *self.member.wants_restart.borrow() => continue,
-                // The failure is the task's, and the customer learns of it from the task's result.
+                // The failure is the task's, and the borrower learns of it from the task's result.
                 Ended::Failure(reason) if self.salvage_task(&reason, started).await => continue,
                 Ended::Failure(reason) if self.resumes_after(&reason).await => {
                     Ok((reason, restarts.pause(now() - since)))
@@ -65,7 +65,7 @@ impl Supervisor<'_> {
                 ended => restarts.next(ended, now() - since),
             };
             match next {
-                // The customer would count this failure twice.
+                // The borrower would count this failure twice.
                 Ok(_) if was_reported => self.report(State::Starting),
                 Ok((reason, after)) => {
                     let reason = self.named(reason);

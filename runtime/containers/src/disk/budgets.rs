@@ -21,7 +21,7 @@ pub(crate) type Charges = BTreeMap<(Key, String), u64>;
 pub(crate) struct Inputs {
     /// The images that this node has fetched, by their ids.
     pub(crate) images: BTreeMap<String, u64>,
-    /// The folders from the customer's library.
+    /// The folders from the borrower's library.
     pub(crate) folders: BTreeMap<PathBuf, u64>,
 }
 

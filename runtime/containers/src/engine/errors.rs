@@ -10,7 +10,7 @@ use crate::images::platforms;
 
 /// The message for an image over the limit of this node.
 pub(crate) const TOO_LARGE: &str = "the image is too large for this node";
-/// The message for an image over the storage limit of its customer.
+/// The message for an image over the storage limit of its borrower.
 pub(crate) const OVER_BUDGET: &str = "the image is larger than your storage limit at the provider";
 /// The message for an image that would take the engine's disk below its floor.
 pub(crate) const NO_ROOM: &str = "the provider's disk has too little free space for the image";
@@ -57,7 +57,7 @@ pub(crate) enum PullFailure {
     RateLimit,
     /// The image exceeds the limit of this node.
     TooLarge,
-    /// The image exceeds the storage limit of its customer.
+    /// The image exceeds the storage limit of its borrower.
     OverBudget,
     /// The engine's disk has no room for the image now.
     NoRoom,

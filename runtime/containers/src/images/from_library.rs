@@ -1,7 +1,7 @@
-//! Images from the libraries of customers: the engine gets them as archives, because no registry has them.
+//! Images from the libraries of borrowers: the engine gets them as archives, because no registry has them.
 //!
-//! An image has the same name in the engine for all customers, and ends with its digest. So nobody loads it twice; the
-//! library makes sure that each customer has it.
+//! An image has the same name in the engine for all borrowers, and ends with its digest. So nobody loads it twice; the
+//! library makes sure that each borrower has it.
 
 use std::borrow::Cow;
 use std::io;

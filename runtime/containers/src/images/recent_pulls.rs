@@ -17,7 +17,7 @@ const MAX_RESULTS: usize = 1024;
 
 /// The id of the pulled image, or the failure.
 type Outcome = Result<String, PullFailure>;
-/// The customer, the submission and the reference of a pull.
+/// The borrower, the submission and the reference of a pull.
 type Subject = (Option<NodeId>, Key, String);
 
 /// The latest results with their expiry, newest first.
@@ -44,22 +44,22 @@ impl RecentPulls {
 }
 
 fn subject(access: &RegistryAccess, image: &str) -> Option<Subject> {
-    Some((access.customer, access.submission?, image.to_owned()))
+    Some((access.borrower, access.submission?, image.to_owned()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn access(customer: u8, submission: Option<u8>) -> RegistryAccess {
+    fn access(borrower: u8, submission: Option<u8>) -> RegistryAccess {
         let mut access = RegistryAccess::default();
-        (access.customer, access.submission) =
-            (Some(NodeId([customer; 32])), submission.map(|submission| Key([submission; 16])));
+        (access.borrower, access.submission) =
+            (Some(NodeId([borrower; 32])), submission.map(|submission| Key([submission; 16])));
         access
     }
 
     #[test]
-    fn result_serves_one_submission_of_one_customer_for_a_while() {
+    fn result_serves_one_submission_of_one_borrower_for_a_while() {
         let now = driver::clock::now();
         let mut recent = RecentPulls::default();
         let own = access(1, Some(1));

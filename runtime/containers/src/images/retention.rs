@@ -26,7 +26,7 @@ pub(crate) struct Pulled {
     pub(crate) unused_since: Option<u64>,
     /// Whether its last workload has ended since the last pull. The next one then asks the registry, as if the image were gone.
     pub(crate) is_stale: bool,
-    /// The customers that have pulled it with a login; empty if it is public. Others have to ask the registry.
+    /// The borrowers that have pulled it with a login; empty if it is public. Others have to ask the registry.
     pub(crate) owners: BTreeSet<String>,
     /// The storage budgets for which its images count, each with an id and a size.
     pub(crate) charges: BTreeMap<(Key, String), u64>,
@@ -94,11 +94,11 @@ pub(crate) fn write(list: &List) -> String {
     list.iter().map(line).collect()
 }
 
-/// Returns whether a customer may use the image with this id, under any name; `None` stands for every customer.
-pub(super) fn permits(list: &List, id: &str, customer: Option<&str>) -> bool {
+/// Returns whether a borrower may use the image with this id, under any name; `None` stands for every borrower.
+pub(super) fn permits(list: &List, id: &str, borrower: Option<&str>) -> bool {
     let mut entries = list.values().filter(|known| known.ids.contains(id)).peekable();
     entries.peek().is_none()
-        || entries.any(|entry| entry.owners.is_empty() || customer.is_some_and(|name| entry.owners.contains(name)))
+        || entries.any(|entry| entry.owners.is_empty() || borrower.is_some_and(|name| entry.owners.contains(name)))
 }
 
 /// Starts the time of images that have lost their last workload, and returns whether there were some.
@@ -176,7 +176,7 @@ mod tests {
     fn private_image_is_only_for_its_owners_also_after_a_restart() {
         let list = parse(write(&read("private sha256:1 owner=ann\npublic sha256:2\n")).as_bytes()).unwrap();
         assert_eq!(
-            [Some("ann"), Some("bob"), None].map(|customer| permits(&list, "sha256:1", customer)),
+            [Some("ann"), Some("bob"), None].map(|borrower| permits(&list, "sha256:1", borrower)),
             [true, false, false]
         );
         assert!(permits(&list, "sha256:2", None));

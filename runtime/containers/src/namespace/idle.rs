@@ -42,7 +42,7 @@ mod tests {
     use system::sockets::original_destination;
 
     use super::*;
-    use crate::namespace::rules::{Protocol, Redirect, links};
+    use crate::namespace::rules::{Protocol, Redirect, veth};
 
     /// Returns whether the test has its own network namespace. If not, this runs it again in one.
     fn is_isolated() -> bool {
@@ -66,7 +66,7 @@ mod tests {
         if !is_isolated() {
             return;
         }
-        links::add_route("lo", Ipv4Addr::LOCALHOST).unwrap();
+        veth::add_route("lo", Ipv4Addr::LOCALHOST).unwrap();
         let name = (Ipv4Addr::new(127, 77, 0, 2), 80);
         let listener = TcpListener::bind("127.0.0.1:8000").unwrap();
         rules::replace(&[Redirect::one(Protocol::Tcp, name, 8000)]).unwrap();

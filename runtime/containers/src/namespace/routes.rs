@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 
-use super::rules::{self, links};
+use super::rules::{self, veth};
 use super::sockets::DirectRoute;
 use super::tcp_table::TcpTable;
 
@@ -22,16 +22,16 @@ impl Routes {
         let sockets = TcpTable::read()?;
         let server = own.into_iter().find(|address| sockets.listens(SocketAddrV4::new(*address, route.port)));
         let server = server.ok_or(ErrorKind::ConnectionRefused)?;
-        if !links::exists(&route.link)? {
-            links::create(&route.link, client)?;
+        if !veth::exists(&route.veth)? {
+            veth::create(&route.veth, client)?;
         }
         self.add(route, Some(server))
     }
 
-    /// Adds a route on an existing link.
+    /// Adds a route on an existing veth pair.
     pub(super) fn add(&mut self, route: DirectRoute, server: Option<Ipv4Addr>) -> io::Result<()> {
-        // A link disappears with the other namespace.
-        self.0.retain(|_, (known, _)| links::exists(&known.link).unwrap_or(true));
+        // A veth pair disappears with the other namespace.
+        self.0.retain(|_, (known, _)| veth::exists(&known.veth).unwrap_or(true));
         if self.0.get(&route.address).map_or(self.0.len() >= MAX_ROUTES, |(known, _)| *known != route) {
             return Err(io::Error::other("the pod has no address left for a direct route to another pod"));
         }
@@ -40,8 +40,8 @@ impl Routes {
             .0
             .values()
             .filter_map(|(route, server)| Some((route.address, SocketAddrV4::new((*server)?, route.port))));
-        // The link is down until its filter is in place.
+        // The veth pair is down until its filter is in place.
         rules::admit(&arriving.collect::<Vec<_>>())?;
-        links::add_route(&route.link, route.address)
+        veth::add_route(&route.veth, route.address)
     }
 }

@@ -3,12 +3,12 @@
 //!
 //! An application may listen on all addresses, so nothing else can listen on the same port of a name's address.
 
-pub(crate) mod links;
 #[cfg_attr(not(target_os = "linux"), path = "rules/unsupported.rs")]
 mod netlink;
 mod raw;
 mod redirect;
 pub(crate) mod tracking;
+pub(crate) mod veth;
 
 pub(crate) use self::netlink::{add_address, admit, extend_timeouts, hold, replace};
 pub(crate) use self::redirect::{Protocol, ROUTE_NETWORK, Redirect};

@@ -84,7 +84,7 @@ pub(crate) enum Command {
     IsChanged(usize),
     /// Pass the network namespace, and return a random number that stays the same for as long as it exists.
     Identify,
-    /// Link the namespace that comes with the request to this one, and accept its connections on a route. It is refused if nothing
+    /// Connect the namespace that comes with the request to this one, and accept its connections on a route. It is refused if nothing
     /// listens on the port.
     AcceptRoute(DirectRoute),
     /// Complete a route that the other pod has accepted.
@@ -95,8 +95,9 @@ pub(crate) enum Command {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DirectRoute {
     /// The name of the network interface in both namespaces.
-    pub(crate) link: String,
-    /// The source and destination of its packets while they are on the link.
+    #[serde(rename = "link")]
+    pub(crate) veth: String,
+    /// The source and destination of its packets while they cross the veth pair.
     pub(crate) address: Ipv4Addr,
     pub(crate) port: u16,
 }

@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
+use driver::connections::{Target, carry, serve};
 use driver::datagrams::Senders;
-use driver::links::{Target, carry, serve};
 use driver::network::Network;
 use driver::outgoing::Outgoing;
 use parking_lot::Mutex;

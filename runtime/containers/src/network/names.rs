@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use driver::connections::{MAX_UDP_PORTS, PortLimit, Target, carry, reachable, serve};
 use driver::dns::{MAX_QUERY, MissedHosts};
-use driver::links::{MAX_UDP_PORTS, PortLimit, Target, carry, reachable, serve};
 use driver::logs::Logs;
 use driver::network::{MorePorts, Name, NamedPort, Names, Neighbours, Network};
 use driver::outgoing::Outgoing;

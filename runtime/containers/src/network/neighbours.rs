@@ -101,10 +101,10 @@ impl Neighbours for Routes {
 async fn create(client: &Path, server: &Path, port: u16) -> io::Result<Ipv4Addr> {
     let (client_id, namespace) = sockets::exchange(client, Command::Identify, None).await?;
     let server_id = sockets::send(server, Command::Identify).await?;
-    let link = Key::derive("link", &[&client_id.to_be_bytes(), &server_id.to_be_bytes()]);
-    let Key([b, c, d, ..]) = Key::derive("route", &[&link.0, &port.to_be_bytes()]);
+    let veth = Key::derive("link", &[&client_id.to_be_bytes(), &server_id.to_be_bytes()]);
+    let Key([b, c, d, ..]) = Key::derive("route", &[&veth.0, &port.to_be_bytes()]);
     let address = Ipv4Addr::new(ROUTE_NETWORK, b, c, d);
-    let route = DirectRoute { link: format!("pod{}", hex::encode(&link.0[..6])), address, port };
+    let route = DirectRoute { veth: format!("pod{}", hex::encode(&veth.0[..6])), address, port };
     sockets::exchange(server, Command::AcceptRoute(route.clone()), namespace).await?;
     sockets::send(client, Command::UseRoute(route)).await?;
     Ok(address)

@@ -124,7 +124,7 @@ impl Planner<'_> {
             if engine.images.is_fetched(&image.id).await {
                 fetched.insert(image.id.clone(), engine.images.disk_use(&image).await.map_err(lost)?);
             } else if container.image != EMPTY_IMAGE {
-                // The machine's own images cost a customer nothing, but their owner may rebuild them.
+                // The machine's own images cost a borrower nothing, but their owner may rebuild them.
                 engine.keep_image(&image.id).await;
             }
             let mounts = volumes.mounts(spec, container, &image, &folders, &written).map_err(Ended::Final)?;
@@ -187,7 +187,7 @@ impl Planner<'_> {
         Noting { library: self.library, logs: &self.workload.logs }
     }
 
-    /// Gets an image from the customer's library.
+    /// Gets an image from the borrower's library.
     async fn library_image(&self, reference: &str) -> Result<Image, Ended> {
         let Workload { spec, engine, logs, .. } = self.workload;
         logs.note(&format!("copying {reference}"));
@@ -204,7 +204,7 @@ impl Planner<'_> {
             let reason = format!("cannot load image '{reference}': {}", public_message(&error));
             Ended::Failure(Reason::new(Cause::NotStarted, reason))
         });
-        // Even if the engine has the image already, the copy must show that this customer has it.
+        // Even if the engine has the image already, the copy must show that this borrower has it.
         Ok(try_join(copying, loading).await?.1)
     }
 

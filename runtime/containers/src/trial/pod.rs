@@ -73,7 +73,7 @@ pub(super) async fn check(
             },
         }
     };
-    // The reason is meant for customers, so it omits the details.
+    // The reason is meant for borrowers, so it omits the details.
     let cause = driver.engine.last_failure().unwrap_or_else(|| reason.to_string());
     let lines = driver.log(id).map(|log| log.read(0).lines).unwrap_or_default();
     let output = lines.into_iter().filter(|line| line.stream == LogStream::Stderr);

@@ -82,7 +82,7 @@ impl<'a> KillWatch<'a> {
             let limit = Quantity::bytes(limits.memory_bytes);
             return Reason::new(Cause::OutOfMemory, format!("out of memory: its limit is {limit}"));
         }
-        // Services always come back, and the customer counts the losses of a worker's tasks.
+        // Services always come back, and the borrower counts the losses of a worker's tasks.
         let is_limited = !container.worker && !self.workload.data.options().resumes;
         let is_hopeless = is_limited && shortages.fetch_add(1, Ordering::Relaxed) + 1 >= MAX_SHORTAGES;
         Reason::new(if is_hopeless { Cause::Crashed } else { Cause::Lost }, SHORTAGE)

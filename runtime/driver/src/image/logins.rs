@@ -1,4 +1,4 @@
-//! Credentials for registries, from the pull secrets of a pod and the logins of its customer.
+//! Credentials for registries, from the pull secrets of a pod and the logins of its borrower.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Copies files from and into a customer's container, by this program if the container has it, and otherwise by its `tar`. Either
+//! Copies files from and into a borrower's container, by this program if the container has it, and otherwise by its `tar`. Either
 //! runs as the container's user. [`pod_files::copies`] describes the streams.
 
 mod with_tar;
@@ -26,7 +26,7 @@ use crate::pod::Workload;
 use crate::volumes::inside::{PACK, UNPACK};
 
 /// The most links that lead to a path.
-const MAX_LINKS: usize = 16;
+const MAX_SYMLINKS: usize = 16;
 /// The last bytes of an archive, which include its end marker and the padding of GNU tar.
 const TAIL: usize = 12 << 10;
 /// How long a command may take no input, and how long after its first error.
@@ -86,7 +86,7 @@ impl Workload {
         reading.await.unwrap_or_else(|(status, reason): Refused| text_answer(status, reason))
     }
 
-    /// Unpacks the customer's archive into a folder of a container.
+    /// Unpacks the borrower's archive into a folder of a container.
     pub(super) async fn write_files(&self, container: &str, path: &str) -> Answer {
         let writing = async {
             let pod = self.running_pod(container)?;
@@ -102,7 +102,7 @@ impl Workload {
             Ok(self.transfer(101, async move |mut stream| {
                 let line = upload(&mut stream, command, to, room).await.err();
                 stream.write_all(format!("{}\n", line.as_deref().unwrap_or(COPIED)).as_bytes()).await?;
-                // The customer may still be sending, and must get the line all the same.
+                // The borrower may still be sending, and must get the line all the same.
                 tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
             }))
         };
@@ -137,7 +137,7 @@ impl Target<'_> {
     /// Begins to pack a path, or its target if it is a link.
     async fn pack(&self, text: &str) -> Result<Packing, Refused> {
         let mut path = container_path(text)?;
-        for _ in 0..MAX_LINKS {
+        for _ in 0..MAX_SYMLINKS {
             let folder = path.parent().unwrap_or(&path).to_owned();
             let name = format!("./{}", path.file_name().unwrap_or_default().to_string_lossy());
             let within = folder.to_string_lossy();
@@ -191,7 +191,7 @@ impl Target<'_> {
     }
 }
 
-/// Checks the customer's archive while it passes to the command.
+/// Checks the borrower's archive while it passes to the command.
 async fn upload(stream: &mut DuplexStream, mut command: Command, to: Destination, room: u64) -> Result<(), String> {
     let (mut feed, fed) = duplex(PIECE);
     let (checked, mut passing) = duplex(PIECE);
@@ -276,7 +276,7 @@ fn normal(path: &Path) -> PathBuf {
     })
 }
 
-/// Returns the customer's part of a command's errors. Those of the kubelet may describe the provider's machine.
+/// Returns the borrower's part of a command's errors. Those of the kubelet may describe the provider's machine.
 fn reason(message: &str) -> Refused {
     let denied = message.lines().find(|line| line.contains("Permission denied") || line.contains("not permitted"));
     if message.contains("executable file") && message.contains("not found") {

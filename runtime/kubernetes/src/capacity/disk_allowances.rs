@@ -1,6 +1,6 @@
 //! The disk space that pods may use beyond what their contracts reserve: outside their volumes, and in the volumes of their images.
 //!
-//! A pod's limit and a claim's size are fixed in advance, so they must themselves fit the customer's storage budget.
+//! A pod's limit and a claim's size are fixed in advance, so they must themselves fit the borrower's storage budget.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ struct Grant {
     claimed: u64,
 }
 
-/// Returns the part of a customer's storage budget that neither this pod's reservation nor stopped workloads take.
+/// Returns the part of a borrower's storage budget that neither this pod's reservation nor stopped workloads take.
 fn spare_budget(spec: &PodSpec, options: &DataOptions) -> u64 {
     let spare = options.budget.map(|budget| budget.limit.saturating_sub(budget.stopped));
     spare.map_or(u64::MAX, |spare| spare.saturating_sub(spec.limits.storage_bytes))

@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use crate::cluster::amount::quantity;
 use crate::gpus::{self, GpuPool, UnusableGpus, is_gpu};
 
-/// A machine of the cluster that accepts pods of customers.
+/// A machine of the cluster that accepts pods of borrowers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Machine {
     /// Its name in the cluster.

@@ -72,7 +72,7 @@ impl<'a> Placement<'a> {
         pod.tolerations = Some(taints.into_iter().map(tolerates).collect());
     }
 
-    /// Gives each container of a customer's pod its part of `total` GPUs, and keeps it away from all others.
+    /// Gives each container of a borrower's pod its part of `total` GPUs, and keeps it away from all others.
     pub(crate) fn give_gpus(&self, pod: &mut PodSpec, asked: &Pod, total: u64) {
         let names = asked.all_containers().map(|container| container.name.as_str());
         let counts: BTreeMap<_, _> =

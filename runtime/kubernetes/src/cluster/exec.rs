@@ -1,4 +1,4 @@
-//! Runs this node's own commands in a customer's container.
+//! Runs this node's own commands in a borrower's container.
 
 use std::time::Duration;
 

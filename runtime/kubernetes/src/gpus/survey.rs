@@ -18,7 +18,7 @@ use crate::{ClusterAccess, Machine};
 /// The machines of a cluster that have GPUs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GpuSurvey {
-    /// Those that accept pods of customers. GPUs that contracts have bought count as free.
+    /// Those that accept pods of borrowers. GPUs that contracts have bought count as free.
     pub open: Vec<Machine>,
     /// Those that are cordoned, tainted or not ready.
     pub closed: Vec<Machine>,

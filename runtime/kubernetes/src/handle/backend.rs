@@ -54,7 +54,7 @@ impl Kubernetes {
         }
     }
 
-    /// Returns a workload that takes connections to a port now. Its customer decides whether they may arrive before it is ready.
+    /// Returns a workload that takes connections to a port now. Its borrower decides whether they may arrive before it is ready.
     fn serving(&self, id: &str, port: u16, has_port: impl Fn(&PodSpec) -> bool) -> Result<Arc<Workload>, ConnectError> {
         let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
         if !has_port(&workload.spec) {

@@ -27,7 +27,7 @@ pub(crate) struct ImageConfigs {
     configs: BTreeMap<String, ImageConfig>,
     /// The `VOLUME`s that an inspection has found in the other images.
     pub(crate) inspected: BTreeMap<String, Vec<String>>,
-    /// Sentences for the customer, about configurations that are missing because of a registry's limit.
+    /// Sentences for the borrower, about configurations that are missing because of a registry's limit.
     pub(crate) notes: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Runs a command in a short-lived pod of a customer's image, to learn what only the image knows.
+//! Runs a command in a short-lived pod of a borrower's image, to learn what only the image knows.
 
 use std::collections::BTreeMap;
 

@@ -63,7 +63,7 @@ impl Image {
 /// Answers requests for ever.
 pub(super) async fn serve(listener: TcpListener, images: Arc<Images>) {
     let places = ListenerPlaces::new(MAX_CONNECTIONS, PATIENCE);
-    driver::links::serve(listener, Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)), move |stream| {
+    driver::connections::serve(listener, Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)), move |stream| {
         let place = stream.peer_addr().ok().and_then(|from| places.try_enter(from.ip()));
         let images = Arc::clone(&images);
         let answering = service_fn(move |request| {

@@ -1,4 +1,4 @@
-//! The cluster that may use each contract through Liqo. This must survive a restart, during which the buyer may be away.
+//! The cluster that may use each contract through Liqo. This must survive a restart, during which the borrower may be away.
 
 use std::{collections::BTreeMap, io, path::PathBuf};
 

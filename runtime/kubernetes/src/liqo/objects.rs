@@ -119,7 +119,7 @@ pub fn slice_name(contract: &ContractId) -> String {
     PREFIX.chars().chain(contract.to_string().chars().take(DIGITS)).collect()
 }
 
-/// Returns the slice that a buyer creates in the provider's tenant namespace.
+/// Returns the slice that a borrower creates in the provider's tenant namespace.
 pub fn new_slice(
     contract: &ContractId,
     resources: &Resources,

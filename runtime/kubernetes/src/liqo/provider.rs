@@ -83,7 +83,7 @@ impl Provider {
         }
     }
 
-    /// Answers the buyer of an active contract, which names its cluster. From then on, no other cluster can use the contract.
+    /// Answers the borrower of an active contract, which names its cluster. From then on, no other cluster can use the contract.
     pub fn agree<'a>(&'a self, contract: ContractId, consumer: &'a ClusterId) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
             let client = &self.cluster.client;

@@ -31,11 +31,11 @@ pub struct Sale {
     pub machine: String,
     /// The architecture of that machine.
     pub architecture: String,
-    /// Whether the buyer runs workloads under it without Liqo.
+    /// Whether the borrower runs workloads under it without Liqo.
     pub runs_workloads: bool,
 }
 
-/// A contract whose buyer has named its cluster.
+/// A contract whose borrower has named its cluster.
 #[derive(Debug, Clone)]
 pub(super) struct Bound<'a> {
     pub(super) sale: &'a Sale,

@@ -15,7 +15,7 @@ pub(super) const VOLUME_GROUP: u32 = 65_532;
 /// Makes a container run the worker, with its own command as that of the tasks.
 ///
 /// # Errors
-/// A sentence for the customer, if the command depends on an image whose configuration is unknown.
+/// A sentence for the borrower, if the command depends on an image whose configuration is unknown.
 pub(super) fn start(
     made: &mut ContainerObject,
     container: &Container,

@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::links::serve;
+use driver::connections::serve;
 use driver::outgoing::MAX_CONNECTIONS;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Probe, TCPSocketAction};

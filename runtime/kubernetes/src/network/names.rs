@@ -12,7 +12,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use driver::links::{MAX_UDP_PORTS, PortLimit, Target, reachable};
+use driver::connections::{MAX_UDP_PORTS, PortLimit, Target, reachable};
 use driver::logs::Logs;
 use driver::network::{Name, Names, Network};
 use driver::outgoing::{MAX_CONNECTIONS, Outgoing};
@@ -119,11 +119,11 @@ impl PodNames {
     /// Publishes all later changes; never ends. A running pod keeps its hosts file, so only its name server
     /// knows new names.
     pub(crate) async fn follow(&mut self) {
-        let mut links = self.neighbours.changes();
-        links.mark_changed();
+        let mut neighbour_changes = self.neighbours.changes();
+        neighbour_changes.mark_changed();
         loop {
             tokio::select! {
-                Ok(()) = links.changed() => if self.neighbours.peers() == self.peers { continue },
+                Ok(()) = neighbour_changes.changed() => if self.neighbours.peers() == self.peers { continue },
                 Ok(()) = self.names.changed() => {}
                 Ok(()) = self.endpoint.changed() => {}
             }

@@ -74,8 +74,8 @@ impl Neighbours {
             pods.extend(self.network.replicas(&self.id, first).await.here.iter().map(|id| self.cluster.key_of(id)));
         }
         *self.names.lock() = forms;
-        self.cluster.links.send_if_modified(|links| {
-            let known = links.entry(self.key.clone()).or_default();
+        self.cluster.neighbours.send_if_modified(|neighbours| {
+            let known = neighbours.entry(self.key.clone()).or_default();
             // A pod that restarts or stops is no longer behind its name, but may still have connections.
             pods.extend(known.iter().filter(|key| self.cluster.pods.find(key).is_some()).cloned());
             std::mem::replace(known, pods) != *known
@@ -84,14 +84,18 @@ impl Neighbours {
 
     /// Returns the pods that this one can open, and those that can open it.
     pub(super) fn peers(&self) -> BTreeSet<Key> {
-        let links = self.cluster.links.borrow();
-        let clients = links.iter().filter(|(_, targets)| targets.contains(&self.key)).map(|(client, _)| client);
-        clients.chain(links.get(&self.key).into_iter().flatten()).filter(|key| **key != self.key).cloned().collect()
+        let neighbours = self.cluster.neighbours.borrow();
+        let clients = neighbours.iter().filter(|(_, targets)| targets.contains(&self.key)).map(|(client, _)| client);
+        clients
+            .chain(neighbours.get(&self.key).into_iter().flatten())
+            .filter(|key| **key != self.key)
+            .cloned()
+            .collect()
     }
 
     /// Returns a channel that changes when the peers of any pod do.
     pub(crate) fn changes(&self) -> watch::Receiver<BTreeMap<Key, BTreeSet<Key>>> {
-        self.cluster.links.subscribe()
+        self.cluster.neighbours.subscribe()
     }
 
     pub(super) async fn look_up(&self, form: &str) -> Lookup {
@@ -134,6 +138,8 @@ impl Neighbours {
 
     /// Forgets the links of a pod that is gone.
     pub(crate) fn forget(cluster: &Cluster, key: &Key) {
-        cluster.links.send_if_modified(|links| links.remove(key).is_some_and(|targets| !targets.is_empty()));
+        cluster
+            .neighbours
+            .send_if_modified(|neighbours| neighbours.remove(key).is_some_and(|targets| !targets.is_empty()));
     }
 }

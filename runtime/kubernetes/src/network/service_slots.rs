@@ -1,4 +1,4 @@
-//! The number of Services that customers' pods use. Each name that a pod can open has one with an address, of which clusters have
+//! The number of Services that borrowers' pods use. Each name that a pod can open has one with an address, of which clusters have
 //! few: 4,096 in new ones of Google, for instance.
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Files from the libraries of customers: an init container receives them from this node over its standard input, and writes them to
+//! Files from the libraries of borrowers: an init container receives them from this node over its standard input, and writes them to
 //! volumes that the other containers can only read.
 //!
 //! ```text
@@ -48,7 +48,7 @@ enum Kind {
     File = 4,
     EmptyFolder = 5,
     /// Its content is its target.
-    Link = 6,
+    Symlink = 6,
 }
 
 /// Returns the command of the init container.
@@ -129,7 +129,7 @@ impl Write for Blocks {
     }
 }
 
-/// Links are sent as links. A customer has chosen their targets, so this node must never follow them.
+/// Links are sent as links. A borrower has chosen their targets, so this node must never follow them.
 fn write_entries(mut to: impl Write, folders: &Folders) -> io::Result<()> {
     for (volume, folder) in folders {
         let mut rest = vec![(folder.clone(), PathBuf::from(volume))];
@@ -145,7 +145,7 @@ fn write_entries(mut to: impl Write, folders: &Folders) -> io::Result<()> {
                     rest.push((entry.path(), name));
                 } else if metadata.is_symlink() {
                     let target = fs::read_link(entry.path())?.into_os_string().into_vec();
-                    write_header(&mut to, Kind::Link, &name, target.len() as u64, &metadata)?;
+                    write_header(&mut to, Kind::Symlink, &name, target.len() as u64, &metadata)?;
                     to.write_all(&target)?;
                 } else {
                     write_header(&mut to, Kind::File, &name, metadata.len(), &metadata)?;
@@ -191,11 +191,11 @@ pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
         let modified = i64::from_be_bytes(read_array(&mut from)?);
         let mut content = (&mut from).take(size);
 
-        let known = [Kind::File, Kind::EmptyFolder, Kind::Link];
+        let known = [Kind::File, Kind::EmptyFolder, Kind::Symlink];
         let kind = match known.into_iter().find(|kind| *kind as u8 == code) {
             Some(Kind::File) => archive::Kind::File,
             Some(Kind::EmptyFolder) => archive::Kind::Folder,
-            Some(Kind::Link) => archive::Kind::Symlink(read_path(&mut content, size)?),
+            Some(Kind::Symlink) => archive::Kind::Symlink(read_path(&mut content, size)?),
             None => {
                 return Err(io::Error::new(
                     io::ErrorKind::InvalidData,

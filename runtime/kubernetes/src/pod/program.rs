@@ -63,7 +63,7 @@ fn volume_mount(read_only: bool) -> VolumeMount {
 /// `image` is that of this program.
 ///
 /// # Errors
-/// A sentence for the customer, if the cluster has no such image.
+/// A sentence for the borrower, if the cluster has no such image.
 pub(crate) fn install(pod: &mut PodSpec, image: Option<&str>) -> Result<u64, String> {
     let all = pod.init_containers.iter().flatten().chain(&pod.containers);
     let Some(like) = pod.containers.first().filter(|_| all.into_iter().any(has_program)).cloned() else { return Ok(0) };

@@ -1,4 +1,4 @@
-//! The state of a pod's containers for its customer. Messages of the cluster are left out: they tell about its machines.
+//! The state of a pod's containers for its borrower. Messages of the cluster are left out: they tell about its machines.
 
 use k8s_openapi::api::core::v1::{
     ContainerState as Written, ContainerStateTerminated, ContainerStateWaiting, ContainerStatus, Pod,

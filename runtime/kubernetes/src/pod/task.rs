@@ -301,7 +301,7 @@ impl PodTask {
         }
     }
 
-    /// Warns the customer if the pod may still be using the address of another pod that has been replaced. Runs for ever.
+    /// Warns the borrower if the pod may still be using the address of another pod that has been replaced. Runs for ever.
     async fn watch_addresses(&self, neighbours: &Neighbours) {
         let Workload { logs, address_warnings, .. } = &*self.workload;
         let warning = |name: &String| {

@@ -64,7 +64,7 @@ impl Cluster {
         self.has_own_image() && !self.refuses_root.load(Ordering::Relaxed)
     }
 
-    /// A volume that a customer has already counts too: its workload must be able to return to it.
+    /// A volume that a borrower has already counts too: its workload must be able to return to it.
     async fn lacks_storage(&self) -> Result<bool, Error> {
         if self.has_class_for_claims().await? {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! The init containers that give volumes their first files. Each has one of the customer's images, since only there can this program
+//! The init containers that give volumes their first files. Each has one of the borrower's images, since only there can this program
 //! read that image's files and users. Secrets carry their instructions.
 
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ pub(crate) fn is_preparer(name: &str) -> bool {
 /// Adds the init containers to a pod. Returns the parts of their instructions, each with the name and the key of its Secret.
 ///
 /// # Errors
-/// A sentence for the customer, if the pod's values can't be read.
+/// A sentence for the borrower, if the pod's values can't be read.
 pub(crate) fn add(
     pod: &mut PodObjectSpec,
     (spec, name): (&PodSpec, &str),

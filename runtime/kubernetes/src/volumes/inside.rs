@@ -1,5 +1,5 @@
 //! What this program does with files in pods. A running pod keeps its copy of the program when the node is upgraded, so the verbs
-//! that are run in customers' containers must keep their meaning.
+//! that are run in borrowers' containers must keep their meaning.
 
 pub(crate) mod archives;
 pub(crate) mod mounts;

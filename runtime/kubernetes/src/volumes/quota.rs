@@ -1,5 +1,5 @@
 //! Makes room in the namespace of a contract for what the contract doesn't reserve: helpers, and claims. The start of each
-//! customer's pod resets the limits first, so that pod gains nothing from this.
+//! borrower's pod resets the limits first, so that pod gains nothing from this.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Connections and calls of customers to their pods.
+//! Connections and calls of borrowers to their pods.
 
 use driver::backend::{Backend as _, Connection};
 use driver::{CallError, ConnectError, Stream};
@@ -88,7 +88,7 @@ async fn connection_needs_a_listed_port_of_a_workload_that_has_started_and_not_e
 }
 
 #[tokio::test(start_paused = true)]
-async fn upgraded_call_joins_the_customer_with_its_own_pod() {
+async fn upgraded_call_joins_the_borrower_with_its_own_pod() {
     let (provider, pod) = Provider::running(web()).await;
     let container = "main".to_owned();
     let streams = Streams { stdin: true, tty: true, ..Streams::default() };

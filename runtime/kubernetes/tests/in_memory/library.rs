@@ -1,4 +1,4 @@
-//! Images and files from the libraries of customers.
+//! Images and files from the libraries of borrowers.
 
 use std::fs;
 use std::path::PathBuf;
@@ -229,7 +229,7 @@ async fn each_run_of_the_init_container_gets_the_files_once() {
 }
 
 #[tokio::test]
-async fn login_of_the_customer_becomes_a_pull_secret() {
+async fn login_of_the_borrower_becomes_a_pull_secret() {
     let provider = start(Setup::inside(), None).await;
     let pod = provider.run(with_image("ghcr.io/team/web:1")).await;
     assert_eq!(provider.object(&pod)["spec"]["imagePullSecrets"], json!([{"name": "web-pull-0"}]));

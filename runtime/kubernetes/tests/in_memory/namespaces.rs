@@ -217,7 +217,7 @@ async fn node_takes_its_role_in_a_namespace_and_waits_for_the_rights() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn allowances_raise_the_limits_of_pods_within_the_budget_of_their_customer() {
+async fn allowances_raise_the_limits_of_pods_within_the_budget_of_their_borrower() {
     let provider = Provider::new().await;
     let mut options = PodOptions::default();
     options.data.allowance = 4 << 30;

@@ -19,7 +19,7 @@ async fn image_has_its_full_name_unless_the_machines_share_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unknown_reason_for_waiting_reaches_the_customer() {
+async fn unknown_reason_for_waiting_reaches_the_borrower() {
     let provider = Provider::new().await;
     let pod = provider.schedule(web()).await;
     let state = json!({"waiting": {"reason": "ImageInspectError", "message": "/var/lib/private does not exist"}});

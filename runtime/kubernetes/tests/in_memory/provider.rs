@@ -99,7 +99,7 @@ impl Setup {
         Self { own_pod: Some("tombolo-0".to_owned()), ..setup }
     }
 
-    /// Adds the RuntimeClass `kata` for customers' pods, with an overhead of a quarter of a core.
+    /// Adds the RuntimeClass `kata` for borrowers' pods, with an overhead of a quarter of a core.
     pub(crate) fn with_runtime_class(mut self) -> Self {
         let class = json!({"handler": "kata", "overhead": {"podFixed": {"cpu": "250m"}}});
         self.api.create("/apis/node.k8s.io/v1/runtimeclasses/kata", class).unwrap();

@@ -131,7 +131,7 @@ async fn time_limit_is_a_deadline_of_at_least_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn image_is_always_pulled_if_the_provider_or_the_customer_asks_for_it() {
+async fn image_is_always_pulled_if_the_provider_or_the_borrower_asks_for_it() {
     let policy = async |change: fn(&mut PodSpec)| pod(change).await["containers"][0]["imagePullPolicy"].take();
     assert_eq!(policy(|_| ()).await, "IfNotPresent");
     assert_eq!(policy(|spec| spec.pull = Pull::Always).await, "Always");

@@ -17,7 +17,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use super::submitted::{Content, digest_of_link};
+use super::submitted::{Content, digest_of_symlink};
 use super::{InlineFile, RECORD, Record};
 use crate::Owner;
 
@@ -90,9 +90,9 @@ impl Root {
             Err(_) => return Ok(Found::Other),
         };
         if let Ok(target) = readlinkat(&folder, name, Vec::new()) {
-            let link = statat(&folder, name, AtFlags::SYMLINK_NOFOLLOW)?;
-            let digest = digest_of_link(OsStr::from_bytes(target.as_bytes()).as_ref());
-            return Ok(Found::File { digest, owner: Owner(link.st_uid, link.st_gid), mode: 0o644 });
+            let symlink = statat(&folder, name, AtFlags::SYMLINK_NOFOLLOW)?;
+            let digest = digest_of_symlink(OsStr::from_bytes(target.as_bytes()).as_ref());
+            return Ok(Found::File { digest, owner: Owner(symlink.st_uid, symlink.st_gid), mode: 0o644 });
         }
         let file = match open(&folder, name, OFlags::NONBLOCK) {
             Ok(file) => file,
@@ -126,7 +126,7 @@ impl Root {
 
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL;
         let file = match content {
-            Content::Link(target) => {
+            Content::Symlink(target) => {
                 symlinkat(target, &staging, &name)?;
                 let Owner(user, group) = owner;
                 let flags = AtFlags::SYMLINK_NOFOLLOW;

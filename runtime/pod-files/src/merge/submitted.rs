@@ -11,7 +11,7 @@ use kernel::Digest;
 use super::{Files, InlineFile, Record};
 
 /// The mode of links, which have no permissions of their own.
-const LINK_MODE: u32 = 0o777;
+const SYMLINK_MODE: u32 = 0o777;
 
 #[derive(Default)]
 pub(super) struct Submitted {
@@ -32,7 +32,7 @@ pub(super) enum Content {
     /// That of the file at this path.
     File(PathBuf),
     /// A symbolic link with this target.
-    Link(PathBuf),
+    Symlink(PathBuf),
 }
 
 impl Content {
@@ -40,7 +40,7 @@ impl Content {
         match self {
             Self::Inline(file) => Ok(file.bytes.clone()),
             Self::File(path) => fs::read(path),
-            Self::Link(_) => Ok(Vec::new()),
+            Self::Symlink(_) => Ok(Vec::new()),
         }
     }
 }
@@ -78,12 +78,12 @@ impl Submitted {
                     open.push(path);
                 } else if kind.is_symlink() {
                     let target = fs::read_link(entry.path())?;
-                    let digest = digest_of_link(&target);
+                    let digest = digest_of_symlink(&target);
                     submitted.files.push(SubmittedFile {
                         path,
-                        content: Content::Link(target),
+                        content: Content::Symlink(target),
                         digest,
-                        mode: LINK_MODE,
+                        mode: SYMLINK_MODE,
                     });
                 } else {
                     let file = File::open(entry.path())?;
@@ -104,6 +104,6 @@ impl Submitted {
 }
 
 /// Returns what stands for a link in a record.
-pub fn digest_of_link(target: &Path) -> Digest {
+pub fn digest_of_symlink(target: &Path) -> Digest {
     Digest::of(&[b"\0link\0", target.as_os_str().as_bytes()].concat())
 }

@@ -23,8 +23,8 @@ pub(super) struct Module {
 /// Owner of a module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Owner {
-    /// A customer; its modules are evicted before those of the node's owner.
-    Customer,
+    /// A borrower; its modules are evicted before those of the node's owner.
+    Borrower,
     /// The node's owner.
     NodeOwner,
 }

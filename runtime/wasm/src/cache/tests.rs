@@ -67,7 +67,7 @@ fn a_module_in_use_is_never_evicted() {
 }
 
 #[test]
-fn customer_modules_never_evict_owner_modules() {
+fn borrower_modules_never_evict_owner_modules() {
     let (directory, cache) = cache(100);
     let sent = |cache: &Cache, byte: u8| cache.put_expecting(Digest::of(&[byte; 40]), &[byte; 40]);
     let digest = |byte: u8| Digest::of(&[byte; 40]);
@@ -79,7 +79,7 @@ fn customer_modules_never_evict_owner_modules() {
         assert_eq!([digest(1), digest(7), digest(8)].map(|digest| cache.contains(digest)), there);
     };
     check(&cache, [true, false, true]);
-    // The same holds after a restart, and for a customer's module that the owner has stored since.
+    // The same holds after a restart, and for a borrower's module that the owner has stored since.
     let again = Cache::open(directory.path().join("modules"), CacheLimits { module_bytes: 64, total_bytes: 100 });
     let again = again.unwrap();
     again.put(&[8; 40]).unwrap();

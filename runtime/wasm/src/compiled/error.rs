@@ -1,9 +1,9 @@
-//! The failures of compiling and loading a component, in words for its customer.
+//! The failures of compiling and loading a component, in words for its borrower.
 
 use std::io;
 
+use crate::borrowers::OverShare;
 use crate::cache::CacheError;
-use crate::customers::OverShare;
 use crate::inspect::NotAComponent;
 use crate::mib;
 

@@ -1,6 +1,6 @@
 //! Loads compiled code from a file, through wasmtime's cache: its other ways are `unsafe`.
 //!
-//! On a miss, the cache compiles the requested component in this process, without limits. So the loader never requests a customer's
+//! On a miss, the cache compiles the requested component in this process, without limits. So the loader never requests a borrower's
 //! component. It requests an empty *stand-in*, whose entry it has replaced by a link to the file. A miss then returns the
 //! stand-in itself, which has no entry point. There is one stand-in for each load that runs at the same time.
 

@@ -84,9 +84,9 @@ fn without_program(process: &mut CompilerProcess) {
     process.program = "/nonexistent".into();
 }
 
-async fn program(compiler: &Arc<Compiler>, customer: &str, digest: Digest) -> Result<Program, CompileError> {
+async fn program(compiler: &Arc<Compiler>, borrower: &str, digest: Digest) -> Result<Program, CompileError> {
     let logs = Logs::new(1024, None);
-    tokio::time::timeout(PATIENCE, compiler.program(Request { digest, customer, part: None, logs: &logs }))
+    tokio::time::timeout(PATIENCE, compiler.program(Request { digest, borrower, part: None, logs: &logs }))
         .await
         .unwrap()
 }
@@ -122,9 +122,9 @@ async fn a_restart_loads_compiled_code_without_a_compiler() {
     let bench = Bench::new();
     let digests = [0, 1, 2, 3].map(|code| bench.cache.put(&command(code)).unwrap());
     for compiler in [|_: &mut _| {}, without_program].into_iter().map(|change| bench.start(change)) {
-        let customers = ["ada", "ada", "ben", "cy"].into_iter().cycle();
-        let replicas = digests.iter().chain(&digests).zip(customers);
-        futures::future::try_join_all(replicas.map(|(digest, customer)| program(&compiler, customer, *digest)))
+        let borrowers = ["ada", "ada", "ben", "cy"].into_iter().cycle();
+        let replicas = digests.iter().chain(&digests).zip(borrowers);
+        futures::future::try_join_all(replicas.map(|(digest, borrower)| program(&compiler, borrower, *digest)))
             .await
             .unwrap();
         assert_eq!(bench.files().len(), 4);
@@ -250,16 +250,16 @@ async fn a_small_module_that_exceeds_its_budget_starts_again_as_a_large_one() {
         process.program = "sh".into();
     });
     let logs = Logs::new(1024, None);
-    compiler.program(Request { digest, customer: "ada", part: None, logs: &logs }).await.unwrap();
+    compiler.program(Request { digest, borrower: "ada", part: None, logs: &logs }).await.unwrap();
     assert_eq!(logs.read(0).lines.len(), 1);
 }
 
 #[tokio::test]
-async fn small_components_pass_the_large_ones_of_other_customers() {
+async fn small_components_pass_the_large_ones_of_other_borrowers() {
     let bench = Bench::new();
     let compiler = bench.start(|_| {});
     let small = bench.cache.put(&command(0)).unwrap();
-    // The customer's turn for small modules is taken, too, and it has asked for the same one first.
+    // The borrower's turn for small modules is taken, too, and it has asked for the same one first.
     let _turn = compiler.compiling[0].take("ada").await;
     let large = bench.cache.put(&with_functions(900_000)).unwrap();
     let mut queue = pin!(futures::future::join(program(&compiler, "ada", large), program(&compiler, "ada", small)));

@@ -4,9 +4,9 @@ use super::*;
 
 fn run(script: &str, brief: Brief) -> (Option<Cause>, BTreeMap<String, String>) {
     let worker = Worker::start(script);
-    let (mut customer, _) = worker.connect(brief);
-    customer.plan(&[1], Share::default());
-    let (outcome, files) = customer.result();
+    let (mut borrower, _) = worker.connect(brief);
+    borrower.plan(&[1], Share::default());
+    let (outcome, files) = borrower.result();
     (outcome.end.failure, files)
 }
 
@@ -38,21 +38,21 @@ fn script_that_cannot_start_is_explained() {
 }
 
 /// Starts a script that saves its state at SIGTERM, and waits until it is ready for that.
-fn training() -> (Worker, Customer) {
+fn training() -> (Worker, Borrower) {
     let saving = "echo best >out/model; echo 7 >$TOMBOLO_CHECKPOINT/epoch; exit";
     let worker = Worker::start(&format!("trap '{saving}' TERM; sh -c 'echo ready; exec sleep 600' & wait"));
-    let (mut customer, _) = worker.connect(brief(&["out"]));
-    customer.plan(&[1], Share::default());
-    customer.wait_for_start(1);
+    let (mut borrower, _) = worker.connect(brief(&["out"]));
+    borrower.plan(&[1], Share::default());
+    borrower.wait_for_start(1);
     worker.wait_for_output(1);
-    (worker, customer)
+    (worker, borrower)
 }
 
 #[test]
 fn interrupted_task_hands_over_its_work_and_can_run_again() {
-    let (worker, mut customer) = training();
-    write(&mut customer.0, &Order::Plan(Assignment { interrupts: true, ..Assignment::default() })).unwrap();
-    let (outcome, found) = customer.result();
+    let (worker, mut borrower) = training();
+    write(&mut borrower.0, &Order::Plan(Assignment { interrupts: true, ..Assignment::default() })).unwrap();
+    let (outcome, found) = borrower.result();
     assert!(outcome.details.is_interrupted);
     assert!(outcome.end.failure == Some(Cause::Lost));
     assert_eq!(found, files(&[("stdout", "ready\n"), ("files/out/model", "best\n")]));
@@ -63,14 +63,14 @@ fn interrupted_task_hands_over_its_work_and_can_run_again() {
         files(&[("epoch", "7\n"), (".task-outputs/out/model", "best\n"), (".task-streams/stdout", "ready\n")])
     );
 
-    customer.plan(&[1, 2], Share::default());
-    customer.wait_for_start(1);
+    borrower.plan(&[1, 2], Share::default());
+    borrower.wait_for_start(1);
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
-    let again = customer.result().0;
+    let again = borrower.result().0;
     assert!(again.details.is_interrupted);
     assert!(again.run != outcome.run);
-    write(&mut customer.0, &Order::Remove(vec![outcome.run, again.run])).unwrap();
+    write(&mut borrower.0, &Order::Remove(vec![outcome.run, again.run])).unwrap();
     worker.thread.join().unwrap().unwrap();
     assert_eq!(Worker::start_in(worker.folder, worker.script).connect(brief(&[])).1, Progress::default());
 }
@@ -91,9 +91,9 @@ fn file_that_a_signal_has_cut_does_not_become_a_checkpoint() {
 
 #[test]
 fn task_keeps_its_output_and_files_at_the_disk_limit() {
-    let (worker, mut customer) = training();
+    let (worker, mut borrower) = training();
     worker.shared.change(|state| state.halt(process::Halt::DiskLimit));
-    let (outcome, found) = customer.result();
+    let (outcome, found) = borrower.result();
     assert_eq!((outcome.end.failure, &*found["files/out/model"]), (Some(Cause::DiskLimit), "best\n"));
     assert!(found["stderr"].contains("--disk"), "{found:?}");
 }
@@ -101,13 +101,13 @@ fn task_keeps_its_output_and_files_at_the_disk_limit() {
 #[test]
 fn task_runs_again_if_waiting_results_have_taken_its_storage() {
     let worker = Worker::start("[ {#} = 2 ] || exec seq 400000; if mkdir ../ran; then echo ready; exec sleep 600; fi");
-    let (mut customer, _) = worker.connect(brief(&["out"]));
-    customer.plan(&[1, 2], Share::default());
-    let first = customer.result().0;
+    let (mut borrower, _) = worker.connect(brief(&["out"]));
+    borrower.plan(&[1, 2], Share::default());
+    let first = borrower.result().0;
     worker.wait_for_output(2);
     worker.shared.change(|state| state.halt(process::Halt::DiskLimit));
-    write(&mut customer.0, &Order::Remove(vec![first.run])).unwrap();
-    let end = customer.result().0.end;
+    write(&mut borrower.0, &Order::Remove(vec![first.run])).unwrap();
+    let end = borrower.result().0.end;
     assert_eq!((end.attempt, end.failure), (Attempt::first(2), None));
 }
 
@@ -120,11 +120,11 @@ fn children_of_a_program_that_handles_sigterm_get_it_only_after_that_has_exited(
     let worker = Worker::start(&format!(
         "mkfifo pipe done hold; cp \"$(command -v bash)\" trainer; cat >child <<'END'\n{child}\nEND\n./trainer -c \"{parent}\""
     ));
-    let (mut customer, _) = worker.connect(brief(&["out"]));
-    customer.plan(&[1], Share::default());
+    let (mut borrower, _) = worker.connect(brief(&["out"]));
+    borrower.plan(&[1], Share::default());
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
-    assert_eq!(customer.result().1["files/out/order"], "step\nparent\nchild\n");
+    assert_eq!(borrower.result().1["files/out/order"], "step\nparent\nchild\n");
 }
 
 #[test]
@@ -132,11 +132,11 @@ fn program_can_print_through_a_pipe_while_it_saves() {
     let saving = "seq 100000 && echo saved >out/model; exit";
     let worker =
         Worker::start(&format!("(trap '{saving}' TERM; sh -c 'echo ready; exec sleep 600' & wait) | cat | cat"));
-    let (mut customer, _) = worker.connect(brief(&["out"]));
-    customer.plan(&[1], Share::default());
+    let (mut borrower, _) = worker.connect(brief(&["out"]));
+    borrower.plan(&[1], Share::default());
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
-    let found = files_in(&worker.fetch(customer.result().0.run, 0));
+    let found = files_in(&worker.fetch(borrower.result().0.run, 0));
     assert!(found.contains_key("files/out/model"));
     assert!(found["stdout"].ends_with("100000\n"));
 }
@@ -144,23 +144,23 @@ fn program_can_print_through_a_pipe_while_it_saves() {
 #[test]
 fn error_while_saving_does_not_replace_the_checkpoint() {
     let worker = Worker::start(": >$TOMBOLO_CHECKPOINT/model; exit 1");
-    let (mut customer, _) = worker.connect(brief(&[]));
-    customer.plan(&[1], Share::default());
-    assert_eq!(customer.result().0.details.checkpoint, None);
+    let (mut borrower, _) = worker.connect(brief(&[]));
+    borrower.plan(&[1], Share::default());
+    assert_eq!(borrower.result().0.details.checkpoint, None);
 }
 
 #[test]
 fn task_that_was_killed_with_its_worker_is_salvaged_once() {
     let killed = Worker::start("echo half >new; echo more >>edited; echo begun; sleep 600");
-    let (mut customer, _) = killed.connect(Brief { setup: Some("touch edited same".to_owned()), ..brief(&["."]) });
-    customer.plan(&[3], Share::default());
+    let (mut borrower, _) = killed.connect(Brief { setup: Some("touch edited same".to_owned()), ..brief(&["."]) });
+    borrower.plan(&[3], Share::default());
     killed.wait_for_output(3);
     // Moving the volume away leaves it as a kill would.
     let folder = tempfile::tempdir().unwrap();
     let settings = Settings { folder: folder.path().join("job"), ..killed.shared.settings.clone() };
     fs::rename(&killed.shared.settings.folder, &settings.folder).unwrap();
-    customer.plan(&[], Share::default());
-    customer.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
+    borrower.plan(&[], Share::default());
+    borrower.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
 
     salvage::run(&settings, Some(1 << 30)).unwrap();
     assert!(salvage::run(&settings, None).is_err());
@@ -174,12 +174,12 @@ fn task_that_was_killed_with_its_worker_is_salvaged_once() {
 #[test]
 fn task_that_outlasts_its_grace_period_gets_a_note() {
     let worker = Worker::start("trap '' TERM; echo ready; sleep 600");
-    let (mut customer, _) = worker.connect(brief(&[]));
-    customer.plan(&[1], Share::default());
+    let (mut borrower, _) = worker.connect(brief(&[]));
+    borrower.plan(&[1], Share::default());
     worker.wait_for_output(1);
     worker.shared.change(|state| state.grace = kernel::Span::millis(1));
     worker.shared.change(state::State::leave);
-    let (outcome, found) = customer.result();
+    let (outcome, found) = borrower.result();
     assert!(outcome.details.notes.concat().contains("--notice"));
     assert!(found["stderr"].contains("--notice"));
 }

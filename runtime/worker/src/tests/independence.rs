@@ -58,9 +58,9 @@ fn locally(input: &Path, script: &str, task: u32) -> String {
 
 /// Runs three tasks, and returns their files.
 fn sweep(worker: &Worker, setup: &str, storage: u64) -> [BTreeMap<String, String>; 3] {
-    let (mut customer, _) = worker.connect(Brief { setup: Some(setup.to_owned()), storage, ..brief(&["none.txt"]) });
-    customer.plan(&[1, 2, 3], Share::default());
-    [(); 3].map(|()| customer.result().1)
+    let (mut borrower, _) = worker.connect(Brief { setup: Some(setup.to_owned()), storage, ..brief(&["none.txt"]) });
+    borrower.plan(&[1, 2, 3], Share::default());
+    [(); 3].map(|()| borrower.result().1)
 }
 
 #[test]

@@ -21,9 +21,9 @@ pub(super) fn versions(files: &[(&str, &str)]) -> BTreeMap<PathBuf, Digest> {
 
 fn run(script: &str, brief: Brief) -> (Worker, Outcome, Vec<u8>) {
     let worker = Worker::start(script);
-    let (mut customer, _) = worker.connect(brief);
-    customer.plan(&[1], Share::default());
-    let outcome = customer.result().0;
+    let (mut borrower, _) = worker.connect(brief);
+    borrower.plan(&[1], Share::default());
+    let outcome = borrower.result().0;
     let bytes = worker.fetch(outcome.run, 0);
     assert_eq!(kernel::Digest::of(&bytes), outcome.archive.unwrap().digest);
     (worker, outcome, bytes)
@@ -102,29 +102,29 @@ fn pattern_matches_hidden_names_as_in_a_shell() {
 #[test]
 fn changes_in_a_folder_of_the_input_come_back_even_if_it_looks_like_a_cache() {
     let worker = Worker::start_in(with_input(), "touch d/pyvenv.cfg; echo 1 >d/e".to_owned());
-    let (mut customer, _) = worker.connect(brief(&["."]));
-    customer.plan(&[1], Share::default());
-    assert_eq!(customer.result().1, files(&[("files/d/e", "1\n"), ("files/d/pyvenv.cfg", "")]));
+    let (mut borrower, _) = worker.connect(brief(&["."]));
+    borrower.plan(&[1], Share::default());
+    assert_eq!(borrower.result().1, files(&[("files/d/e", "1\n"), ("files/d/pyvenv.cfg", "")]));
 }
 
 #[test]
 fn each_task_finds_earlier_results_and_returns_only_its_changes() {
     let script = "cat d/e 'b c'; case {#} in 1) echo 1 >>d/e; rm d/f/g; ln -sf a 'b c';; 2) cat d/f/g;; esac";
     let worker = Worker::start_in(with_input(), script.to_owned());
-    let (mut customer, _) = worker.connect(brief(&["d", "./b c"]));
-    customer.plan(&[1, 2], Share::default());
-    assert_eq!(customer.result().1, files(&[("stdout", "0\n0\n"), ("files/d/e", "0\n1\n"), ("files/b c", "")]));
-    assert_eq!(customer.result().1, files(&[("stdout", "0\n0\n0\n")]));
+    let (mut borrower, _) = worker.connect(brief(&["d", "./b c"]));
+    borrower.plan(&[1, 2], Share::default());
+    assert_eq!(borrower.result().1, files(&[("stdout", "0\n0\n"), ("files/d/e", "0\n1\n"), ("files/b c", "")]));
+    assert_eq!(borrower.result().1, files(&[("stdout", "0\n0\n0\n")]));
 }
 
 #[test]
 fn result_names_the_version_of_the_input_that_each_entry_replaces() {
     let script = "echo 1 | tee -a a made new; rm .hidden; mkdir .hidden; ln -sf a 'b c'";
     let worker = Worker::start_in(with_input(), script.to_owned());
-    let (mut customer, _) = worker.connect(Brief { setup: Some("echo 1 | tee -a a made".to_owned()), ..brief(&["."]) });
-    customer.plan(&[1, 2], Share::default());
+    let (mut borrower, _) = worker.connect(Brief { setup: Some("echo 1 | tee -a a made".to_owned()), ..brief(&["."]) });
+    borrower.plan(&[1, 2], Share::default());
     for _ in 0..2 {
-        let found = replaced_in(&worker.fetch(customer.result().0.run, 0));
+        let found = replaced_in(&worker.fetch(borrower.result().0.run, 0));
         assert_eq!(found, versions(&[("a", "0\n"), (".hidden", "0\n"), ("b c", "d/e")]));
     }
 }

@@ -12,11 +12,11 @@ use super::{
 fn interrupt(folder: TempDir, script: &str, brief: Brief) -> (BTreeMap<String, String>, Vec<u8>) {
     let script = format!("shown=$( {script} ); touch $TOMBOLO_CHECKPOINT/a; echo \"$shown\"; exec sleep 600");
     let worker = Worker::start_in(folder, script);
-    let (mut customer, _) = worker.connect(brief);
-    customer.plan(&[1], Share::default());
+    let (mut borrower, _) = worker.connect(brief);
+    borrower.plan(&[1], Share::default());
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
-    let (outcome, files) = customer.result();
+    let (outcome, files) = borrower.result();
     (files, worker.fetch(outcome.details.checkpoint.unwrap().0, 0))
 }
 
@@ -27,10 +27,10 @@ fn resumed_result(
     checkpoint: &[u8],
 ) -> (Outcome, BTreeMap<String, String>) {
     let worker = Worker::start_in(folder, script.to_owned());
-    let (mut customer, _) = worker.connect(brief);
+    let (mut borrower, _) = worker.connect(brief);
     fs::write(worker.shared.restored(1), checkpoint).unwrap();
-    customer.plan(&[1], Share::default());
-    let (outcome, files) = customer.result();
+    borrower.plan(&[1], Share::default());
+    let (outcome, files) = borrower.result();
     let files = if files.is_empty() { files_in(&worker.fetch(outcome.run, 0)) } else { files };
     (outcome, files)
 }
@@ -76,11 +76,11 @@ fn result_names_what_the_task_deleted_before_its_checkpoint_but_not_what_the_set
     let brief = || Brief { count: 1, setup: Some("rm zip".to_owned()), ..brief(&["."]) };
     let (_, checkpoint) = interrupt(input(), "rm queue/1", brief());
     let worker = Worker::start_in(input(), "seq 300000".to_owned());
-    let (mut customer, _) = worker.connect(brief());
+    let (mut borrower, _) = worker.connect(brief());
     fs::write(worker.shared.restored(1), checkpoint).unwrap();
-    customer.plan(&[1], Share::default());
+    borrower.plan(&[1], Share::default());
     let mut deleted = Vec::new();
-    ::archive::read(&*worker.fetch(customer.result().0.run, 0), |entry| {
+    ::archive::read(&*worker.fetch(borrower.result().0.run, 0), |entry| {
         deleted.extend(entry.path.starts_with(archive::DELETED).then_some((entry.path, entry.details.replaces)));
         Ok::<_, ::archive::Unreadable>(())
     })
@@ -120,12 +120,12 @@ fn large_scratch_files_stay_behind_with_a_warning() {
 #[test]
 fn checkpoint_of_a_busy_task_shows_one_moment() {
     let worker = Worker::start("seq 99999 >m; touch a z $TOMBOLO_CHECKPOINT/s; while :; do echo >>a; echo >>z; done");
-    let (mut customer, _) = worker.connect(brief(&["none.txt"]));
-    customer.plan(&[1], Share::default());
-    let id = customer.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
+    let (mut borrower, _) = worker.connect(brief(&["none.txt"]));
+    borrower.plan(&[1], Share::default());
+    let id = borrower.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
     let found = files_in(&worker.fetch(id, 0));
     worker.shared.change(state::State::leave);
-    customer.result();
+    borrower.result();
     assert!(found[".task-scratch/a"].len().abs_diff(found[".task-scratch/z"].len()) <= 1);
 }
 
@@ -156,14 +156,14 @@ fn resumed_task_replaces_only_the_input_that_it_has_seen() {
     let brief = || brief(&["./out", "./log"]);
     let resumed = |text, checkpoint: &[u8]| {
         let worker = Worker::start_in(input(text), "touch ../started; exec sleep 600".to_owned());
-        let (mut customer, _) = worker.connect(brief());
+        let (mut borrower, _) = worker.connect(brief());
         fs::write(worker.shared.restored(1), checkpoint).unwrap();
-        customer.plan(&[1], Share::default());
+        borrower.plan(&[1], Share::default());
         while !worker.shared.path("started").exists() {
             thread::yield_now();
         }
         worker.shared.change(state::State::leave);
-        let outcome = customer.result().0;
+        let outcome = borrower.result().0;
         (replaced_in(&worker.fetch(outcome.run, 0)), worker.fetch(outcome.details.checkpoint.unwrap().0, 0))
     };
     let (_, first) = interrupt(input("old"), "echo 1 | tee -a out log", brief());
@@ -193,11 +193,11 @@ fn open_sqlite_database_is_saved_but_an_unfinished_copy_of_one_is_not() {
             "cd $TOMBOLO_CHECKPOINT; exec {redirections}; printf 'SQLite format 3\\0' >&3; echo ready; while :; do echo >&3; done"
         );
         let worker = Worker::start(&script);
-        let (mut customer, _) = worker.connect(brief(&["none.txt"]));
-        customer.plan(&[1], Share::default());
+        let (mut borrower, _) = worker.connect(brief(&["none.txt"]));
+        borrower.plan(&[1], Share::default());
         worker.wait_for_output(1);
         worker.shared.change(state::State::leave);
-        assert_eq!(customer.result().0.details.checkpoint.is_some(), is_saved);
+        assert_eq!(borrower.result().0.details.checkpoint.is_some(), is_saved);
     }
 }
 
@@ -205,12 +205,12 @@ fn open_sqlite_database_is_saved_but_an_unfinished_copy_of_one_is_not() {
 fn resumed_task_continues_its_output_from_the_checkpoint() {
     let brief = || Brief { setup: Some("echo setup".to_owned()), ..brief(&[]) };
     let worker = Worker::start("seq 200000; echo early >&2; touch $TOMBOLO_CHECKPOINT/a; exec sleep 600");
-    let (mut customer, _) = worker.connect(brief());
-    customer.plan(&[1], Share::default());
-    let id = customer.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
+    let (mut borrower, _) = worker.connect(brief());
+    borrower.plan(&[1], Share::default());
+    let id = borrower.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
     let periodic = worker.fetch(id, 0);
     worker.shared.change(state::State::leave);
-    let outcome = customer.result().0;
+    let outcome = borrower.result().0;
     let before = files_in(&worker.fetch(outcome.run, 0));
     for checkpoint in [periodic, worker.fetch(outcome.details.checkpoint.unwrap().0, 0)] {
         let (outcome, found) =

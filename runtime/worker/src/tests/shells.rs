@@ -9,12 +9,12 @@ use super::{
 const INPUT: [(&str, &str); 4] = [("edited", "old"), ("deleted", "old"), ("same", "old"), ("later", "old")];
 
 /// Starts a shell that runs a script, from a checkpoint if there is one.
-fn open(script: &str, checkpoint: Option<&[u8]>) -> (Worker, Customer) {
+fn open(script: &str, checkpoint: Option<&[u8]>) -> (Worker, Borrower) {
     let worker = Worker::start_as(with_files(&INPUT), format!("touch $TOMBOLO_CHECKPOINT/session; {script}"), true);
-    let (mut customer, _) = worker.connect(brief(&["."]));
+    let (mut borrower, _) = worker.connect(brief(&["."]));
     checkpoint.into_iter().for_each(|bytes| fs::write(worker.shared.restored(1), bytes).unwrap());
-    customer.plan(&[1], Share::default());
-    (worker, customer)
+    borrower.plan(&[1], Share::default());
+    (worker, borrower)
 }
 
 /// Returns what a shell says when it starts from a checkpoint.
@@ -25,11 +25,11 @@ fn greeting(checkpoint: &[u8]) -> String {
 }
 
 /// Returns the first checkpoint that has a file.
-fn checkpoint_with(name: &str, worker: &Worker, customer: &mut Customer) -> Vec<u8> {
+fn checkpoint_with(name: &str, worker: &Worker, borrower: &mut Borrower) -> Vec<u8> {
     loop {
-        let id = customer.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
+        let id = borrower.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
         let bytes = worker.fetch(id, 0);
-        write(&mut customer.0, &Order::Remove(vec![id])).unwrap();
+        write(&mut borrower.0, &Order::Remove(vec![id])).unwrap();
         if files_in(&bytes).contains_key(&format!(".task-outputs/{name}")) {
             return bytes;
         }
@@ -38,8 +38,8 @@ fn checkpoint_with(name: &str, worker: &Worker, customer: &mut Customer) -> Vec<
 
 /// Checks that a shell that starts from a checkpoint has the changes of [`WORK`], and brings them home.
 fn assert_resumes(checkpoint: &[u8]) {
-    let (worker, mut customer) = open("ls deleted 2>/dev/null; printf new >later", Some(checkpoint));
-    let result = worker.fetch(customer.result().0.run, 0);
+    let (worker, mut borrower) = open("ls deleted 2>/dev/null; printf new >later", Some(checkpoint));
+    let result = worker.fetch(borrower.result().0.run, 0);
     let mut found = files_in(&result);
     found.retain(|name, _| !name.starts_with("files/data/"));
     let expected = [("files/edited", "new"), ("files/later", "new"), ("files/.git/HEAD", "new"), ("stdout", "done\n")];
@@ -50,10 +50,10 @@ fn assert_resumes(checkpoint: &[u8]) {
 const WORK: &str = "echo done; rm deleted; mkdir .git; printf new >edited; printf new >HEAD; mv HEAD .git";
 
 #[test]
-fn edits_reach_the_customer_beside_large_downloads_and_bring_the_shell_back() {
+fn edits_reach_the_borrower_beside_large_downloads_and_bring_the_shell_back() {
     let download = "mkdir data; truncate -s 2G data/huge; for n in $(seq 40); do truncate -s 1M data/$n; done";
-    let (worker, mut customer) = open(&format!("{download}; {WORK}; exec sleep 600"), None);
-    let checkpoint = checkpoint_with(".git/HEAD", &worker, &mut customer);
+    let (worker, mut borrower) = open(&format!("{download}; {WORK}; exec sleep 600"), None);
+    let checkpoint = checkpoint_with(".git/HEAD", &worker, &mut borrower);
     worker.shared.change(|state| state.halt(process::Halt::Cancel));
     assert!(checkpoint.len() < 33 << 20);
     let greeting = greeting(&checkpoint);
@@ -64,7 +64,7 @@ fn edits_reach_the_customer_beside_large_downloads_and_bring_the_shell_back() {
 #[test]
 fn next_worker_hands_over_the_folder_of_a_killed_one() {
     // The first worker gets no chance to clean up its volume.
-    let (killed, _customer) = open(&format!("{WORK}; touch ../ready; exec sleep 600"), None);
+    let (killed, _borrower) = open(&format!("{WORK}; touch ../ready; exec sleep 600"), None);
     killed.wait_for_output(1);
     while !killed.shared.path("ready").exists() {
         thread::yield_now();
@@ -73,9 +73,9 @@ fn next_worker_hands_over_the_folder_of_a_killed_one() {
     fs::rename(&killed.shared.settings.folder, folder.path().join("job")).unwrap();
 
     let worker = Worker::start_as(folder, String::new(), true);
-    let (mut customer, progress) = worker.connect(brief(&["."]));
+    let (mut borrower, progress) = worker.connect(brief(&["."]));
     assert_eq!(progress.finished, [Attempt::first(1)]);
-    let (outcome, found) = customer.result();
+    let (outcome, found) = borrower.result();
     killed.shared.change(|state| state.halt(process::Halt::Cancel));
     assert!(outcome.details.is_interrupted);
     assert_eq!(found, files(&[("files/edited", "new"), ("files/.git/HEAD", "new"), ("stdout", "done\n")]));
@@ -86,8 +86,8 @@ fn next_worker_hands_over_the_folder_of_a_killed_one() {
 
 #[test]
 fn files_come_back_whatever_their_permissions() {
-    let (_worker, mut customer) = open("mkdir -p a/b; printf 1 | tee c >a/b/d; chmod 0 c a/b/d a/b; chmod 600 a", None);
-    let (outcome, found) = customer.result();
+    let (_worker, mut borrower) = open("mkdir -p a/b; printf 1 | tee c >a/b/d; chmod 0 c a/b/d a/b; chmod 600 a", None);
+    let (outcome, found) = borrower.result();
     assert_eq!((outcome.end.failure, found), (None, files(&[("files/c", "1"), ("files/a/b/d", "1")])));
 }
 
@@ -95,7 +95,7 @@ fn files_come_back_whatever_their_permissions() {
 fn result_that_cannot_be_packed_is_incomplete_and_a_failure() {
     // This takes the name of the folder that packing needs.
     let script = "seq 300000 >large; mkdir ../results/$(sed 's/.*\"run\":\\([0-9]*\\).*/\\1/;q' ../unfinished).parts";
-    let (_worker, mut customer) = open(script, None);
-    let outcome = customer.result().0;
+    let (_worker, mut borrower) = open(script, None);
+    let outcome = borrower.result().0;
     assert_eq!((outcome.end.failure, outcome.details.is_incomplete), (Some(Cause::Crashed), true));
 }

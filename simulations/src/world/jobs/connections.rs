@@ -71,13 +71,13 @@ impl World {
         Some(connection)
     }
 
-    /// Returns the provider and the instance of a worker, if its customer can reach it.
-    fn reach(&self, customer: NodeNo, WorkerPlace { on, workload, .. }: &WorkerPlace) -> Option<(NodeNo, Instance)> {
+    /// Returns the provider and the instance of a worker, if its borrower can reach it.
+    fn reach(&self, borrower: NodeNo, WorkerPlace { on, workload, .. }: &WorkerPlace) -> Option<(NodeNo, Instance)> {
         match *on {
-            _ if self.is_asleep(customer) => None,
-            Placement::Local(allocation) => Some((customer, Instance { allocation, workload: workload.clone() })),
+            _ if self.is_asleep(borrower) => None,
+            Placement::Local(allocation) => Some((borrower, Instance { allocation, workload: workload.clone() })),
             Placement::Remote(contract) => {
-                let (provider, contract) = self.far_end(customer, contract)?;
+                let (provider, contract) = self.far_end(borrower, contract)?;
                 Some((provider, self.managers(provider)?.vfabric.provider().instance_of(&contract, workload)?))
             }
         }

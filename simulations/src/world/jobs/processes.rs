@@ -91,7 +91,7 @@ impl Jobs {
 }
 
 impl World {
-    /// Returns the results in a volume that their customer has not confirmed.
+    /// Returns the results in a volume that their borrower has not confirmed.
     pub(crate) fn results_in(&self, volume: u64) -> impl Iterator<Item = &TaskEnd> {
         let in_use = self.jobs.processes.values().find_map(|process| match &process.kind {
             Kind::Worker(worker, its) if *its == volume => Some(&worker.results),

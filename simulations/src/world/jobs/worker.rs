@@ -8,11 +8,11 @@ use rear_proto::{
     workload::Cause,
 };
 
-/// The lease before the customer has named its own.
+/// The lease before the borrower has named its own.
 const DEFAULT_LEASE: Span = Span::secs(60);
-/// How long a new worker that is held waits for its customer to fetch the results in its volume.
+/// How long a new worker that is held waits for its borrower to fetch the results in its volume.
 const FETCH_WAIT: Span = Span::secs(10);
-/// The most results that a worker reports before its customer has confirmed one.
+/// The most results that a worker reports before its borrower has confirmed one.
 const WINDOW: usize = 1024;
 
 /// The end of a task, with the number of its run. An interrupted one has the failure `Lost`.
@@ -32,7 +32,7 @@ pub(super) struct Worker {
     pub(super) running: Option<TaskResult>,
     /// The attempts that have ended, as long as a plan may still name them.
     done: BTreeSet<Attempt>,
-    /// The results that the customer has not confirmed, oldest first.
+    /// The results that the borrower has not confirmed, oldest first.
     pub(super) results: VecDeque<TaskResult>,
     /// How many of them the present connection has got.
     reported: usize,
@@ -45,11 +45,11 @@ pub(super) struct Worker {
     pub(super) has_timer: bool,
     /// Whether its provider has told it to stop.
     pub(super) is_leaving: bool,
-    /// Whether the news of that is on its way to the customer.
+    /// Whether the news of that is on its way to the borrower.
     pub(super) is_reporting_leave: bool,
     /// Set while its provider holds back new tasks: whether it has reported that it is idle.
     pub(super) hold: Option<bool>,
-    /// Its job, once a customer has connected.
+    /// Its job, once a borrower has connected.
     pub(super) job: Option<IntentId>,
 }
 
@@ -79,7 +79,7 @@ impl Worker {
         heartbeat(self.lease)
     }
 
-    /// Begins a connection, and returns its first report. The customer may ask again for tasks that it has confirmed.
+    /// Begins a connection, and returns its first report. The borrower may ask again for tasks that it has confirmed.
     pub(super) fn connect(&mut self, connection: u64, lease: Span) -> Progress {
         self.done = ended(&self.results).collect();
         (self.lease, self.reported, self.connection) = (lease, 0, Some(connection));
@@ -97,7 +97,7 @@ impl Worker {
         if self.connection.is_some() { Span::ZERO } else { now.since(self.alone_since) }
     }
 
-    /// Returns whether it has waited long enough for its customer to end, if it has no task.
+    /// Returns whether it has waited long enough for its borrower to end, if it has no task.
     pub(super) fn is_abandoned(&self, now: Time) -> bool {
         self.alone_for(now) >= self.lease.max(self.heartbeat().times(2))
     }
@@ -126,7 +126,7 @@ impl Worker {
         self.is_leaving && self.running.is_none() && (has_delivered || self.connection.is_none())
     }
 
-    /// Returns `true` once for each hold: when no task is running, and the customer isn't fetching any results.
+    /// Returns `true` once for each hold: when no task is running, and the borrower isn't fetching any results.
     pub(super) fn becomes_idle(&mut self, now: Time) -> bool {
         let is_cut_off = self.connection.is_none() && (self.job.is_some() || self.alone_for(now) >= FETCH_WAIT);
         let is_idle = self.running.is_none() && (self.results.is_empty() || is_cut_off);
@@ -137,7 +137,7 @@ impl Worker {
         self.running.is_none() && !self.is_leaving && self.hold.is_none()
     }
 
-    /// Removes and returns the next task: one of its plan, or of its share while the customer is away.
+    /// Removes and returns the next task: one of its plan, or of its share while the borrower is away.
     pub(super) fn next(&mut self, now: Time) -> Option<Attempt> {
         let is_away = self.alone_for(now) >= self.heartbeat();
         loop {
@@ -157,7 +157,7 @@ impl Worker {
         }
     }
 
-    /// Removes the results that the customer has confirmed.
+    /// Removes the results that the borrower has confirmed.
     pub(super) fn remove(&mut self, runs: &BTreeSet<u64>) {
         let before = self.results.len();
         self.results.retain(|(run, _)| !runs.contains(run));

@@ -81,9 +81,9 @@ impl Database {
         config.vfabric.runtimes.clone_from(&slice.runtimes);
         let domains = alike(&config, vec![vec![supernode().offering(offer)]; 3]);
         let mut world = World::of_domains(seed, Faults::default(), domains);
-        for lender in [1, 2] {
-            world.partner(lender, OWNER);
-            world.open_zone((lender, OWNER), "lent-zone", &[lender], "4");
+        for provider in [1, 2] {
+            world.partner(provider, OWNER);
+            world.open_zone((provider, OWNER), "lent-zone", &[provider], "4");
         }
         world.submit(OWNER, id(1), database(1, "1"));
         world.settle_in();
@@ -171,7 +171,7 @@ impl Database {
                 self.control(UserCommand::Start(Vec::new()));
             } else if let Some(node) = self.place()
                 && parties == if node == OWNER { 0 } else { 2 }
-                && (1..3).all(|lender| self.world.are_in_touch(OWNER, lender))
+                && (1..3).all(|provider| self.world.are_in_touch(OWNER, provider))
             {
                 return node;
             }

@@ -18,7 +18,7 @@ use crate::agents::world::{
     seeds::seeds,
 };
 
-const CUSTOMER: NodeNo = 0;
+const BORROWER: NodeNo = 0;
 /// Alpha's supernode runs nothing. Beta's is a provider itself.
 const ALPHA: NodeNo = 1;
 const ALPHA_1: NodeNo = 2;
@@ -58,8 +58,8 @@ impl Pool {
         let alpha = vec![supernode(), node().offering(offering()), node().offering(offering())];
         let beta = vec![supernode().offering(offering()), node().offering(offering())];
         let mut world = World::of_domains(seed, Faults::default(), alike(&open(), [vec![supernode()], alpha, beta]));
-        world.partner(ALPHA, CUSTOMER);
-        world.partner(BETA, CUSTOMER);
+        world.partner(ALPHA, BORROWER);
+        world.partner(BETA, BORROWER);
         if are_partners {
             world.partner(ALPHA, BETA);
         }
@@ -69,14 +69,14 @@ impl Pool {
         for (number, size) in (1..).zip(sizes) {
             let mut application = intent(&format!("rank{number}"), *size, HOUR);
             application.away = Some(HOUR);
-            world.submit(CUSTOMER, id(number), application);
+            world.submit(BORROWER, id(number), application);
             world.run(Span::secs(30));
-            let customer = world.managers_of(CUSTOMER);
-            let remote = customer.orchestrator.remote_replicas(&id(number));
+            let borrower = world.managers_of(BORROWER);
+            let remote = borrower.orchestrator.remote_replicas(&id(number));
             assert_eq!(remote.len(), *size as usize);
             for replica in remote {
-                let (node, contract) = world.provider_of(CUSTOMER, replica.contract).unwrap();
-                let end = End::new(customer.network.remote_key(&replica.contract).unwrap(), &replica.workload);
+                let (node, contract) = world.provider_of(BORROWER, replica.contract).unwrap();
+                let end = End::new(borrower.network.remote_key(&replica.contract).unwrap(), &replica.workload);
                 let guest = Guest { contract, instance: replica.workload.clone(), workload: replica.workload };
                 replicas.push(Placed { intent: id(number), node, guest, end, permit: None });
             }
@@ -93,11 +93,11 @@ impl Pool {
     /// Sends a replica's provider a new permit, which leaves out the replica that has `moved`.
     fn grant(&mut self, index: usize, moved: Option<End>) {
         let Placed { intent, node, guest, .. } = self.replicas[index].clone();
-        let customer = self.streams.world.managers_of(CUSTOMER);
-        let remote = customer.orchestrator.remote_replicas(&intent);
+        let borrower = self.streams.world.managers_of(BORROWER);
+        let remote = borrower.orchestrator.remote_replicas(&intent);
         let Some(own) = remote.iter().find(|replica| replica.workload == guest.workload) else { return };
         let permit = Grant::new(own.contract).renew(&remote, |replica| {
-            let end = End::new(customer.network.remote_key(&replica.contract)?, &replica.workload);
+            let end = End::new(borrower.network.remote_key(&replica.contract)?, &replica.workload);
             if Some(end) == moved { None } else { Some((end.key, end.workload)) }
         });
         self.streams.input(node, Input::Permit(guest, permit.clone()));
@@ -161,9 +161,9 @@ impl Pool {
 }
 
 #[test]
-fn links_take_the_shortest_way_that_reveals_no_member_even_without_the_customer() {
+fn links_take_the_shortest_way_that_reveals_no_member_even_without_the_borrower() {
     let mut pool = Pool::new(1, "500m", &[4], true);
-    pool.streams.world.kill(CUSTOMER);
+    pool.streams.world.kill(BORROWER);
     assert_eq!(pool.way(ALPHA_1, ALPHA_2), [ALPHA_1, ALPHA_2]);
     assert_eq!(pool.way(BETA, BETA_1), [BETA, BETA_1]);
     assert_eq!(pool.way(ALPHA_1, BETA), [ALPHA_1, ALPHA, BETA]);
@@ -184,7 +184,7 @@ fn domains_without_a_relationship_get_no_link() {
 #[test]
 fn links_work_again_after_any_node_on_their_way_has_restarted() {
     let mut pool = Pool::new(3, "500m", &[4], true);
-    pool.streams.world.kill(CUSTOMER);
+    pool.streams.world.kill(BORROWER);
     for node in [BETA_1, BETA, ALPHA, ALPHA_1] {
         pool.restart(node);
         pool.streams.run(20);
@@ -198,7 +198,7 @@ fn both_ends_close_a_link_when_the_contracts_end() {
     let calls = pool.link(BETA, BETA_1);
     pool.streams.run(20);
     assert!(!calls.iter().any(|call| pool.is_refused(call)));
-    pool.streams.world.command(CUSTOMER, Command::Delete(id(1)));
+    pool.streams.world.command(BORROWER, Command::Delete(id(1)));
     pool.streams.run(20);
     assert_eq!(calls.iter().filter(|call| pool.is_refused(call)).count(), 2);
 }
@@ -220,7 +220,7 @@ fn find_link_without_permit(seed: u64) -> Option<Link> {
     let mut rng = Rng::from_number(seed);
     let mut pick = |count: usize| usize::try_from(rng.below(count as u64)).unwrap();
     let intents: BTreeMap<_, _> = pool.replicas.iter().map(|replica| (replica.end, replica.intent)).collect();
-    // The pairs of a server and a caller that the customer has separated.
+    // The pairs of a server and a caller that the borrower has separated.
     let mut revoked = BTreeSet::new();
     let mut has_seen_link = false;
 

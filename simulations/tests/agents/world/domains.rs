@@ -194,19 +194,19 @@ impl World {
         }
     }
 
-    /// Creates a zone of these nodes at the provider's supernode, shares it with the consumer's domain up to this
+    /// Creates a zone of these nodes at the provider's supernode, shares it with the borrower's domain up to this
     /// number of cores, and registers it there.
     #[track_caller]
     pub(crate) fn open_zone(
         &mut self,
-        (provider, consumer): (NodeNo, NodeNo),
+        (provider, borrower): (NodeNo, NodeNo),
         name: &str,
         nodes: &[NodeNo],
         cores: &str,
     ) {
         let whole = Quota::whole();
         let limit = Resources { cpu: cores.parse().unwrap(), ..whole.limit };
-        let alpha = self.domain_name(consumer);
+        let alpha = self.domain_name(borrower);
         let beta = self.domain_name(provider);
         let zone = zone(name, nodes.iter().map(|node| self.id(*node)));
         let id: ZoneId = name.parse().unwrap();
@@ -216,7 +216,7 @@ impl World {
                 provider,
                 OperatorCommand::Share { zone: id.clone(), partner: alpha, quota: Some(Quota { limit, ..whole }) },
             ),
-            (consumer, OperatorCommand::RegisterZone { zone: id, partner: beta }),
+            (borrower, OperatorCommand::RegisterZone { zone: id, partner: beta }),
         ] {
             let what = format!("{command:?}");
             if self.operate(at, command) != Ok(CommandResult::Done) {
@@ -248,7 +248,7 @@ pub(crate) fn open() -> Config {
     config
 }
 
-/// Worlds for story 3, with two partner domains: a supernode and a consumer, a supernode and a provider.
+/// Worlds for story 3, with two partner domains: a supernode and a borrower, a supernode and a provider.
 pub(crate) mod story_three {
     use super::{Config, Domain, Faults, Member, NodeNo, Offer, World, alike, node, open, supernode};
 

@@ -415,15 +415,15 @@ impl World {
 /// The most relays of a channel: more than there are borders.
 const MOST_RELAYS: usize = 8;
 
-/// Returns the consumer behind a contract that a node has sold, as its relays report it.
-fn consumer_of(world: &Engine, seller: NodeNo, contract: ContractId) -> Option<NodeNo> {
+/// Returns the borrower behind a contract that a node has sold, as its relays report it.
+fn borrower_of(world: &Engine, seller: NodeNo, contract: ContractId) -> Option<NodeNo> {
     let mut at = seller;
     let mut contract = contract;
     for _ in 0..MOST_RELAYS {
         let view = world.managers(at)?.contract.contract(&contract)?;
         let buyer = world.index(&view.buyer)?;
         let Some(junction) = world.junction(buyer, &contract) else {
-            // A relay that has lost its junction is not the consumer.
+            // A relay that has lost its junction is not the borrower.
             return world.is_channel_end(buyer, &contract).then_some(buyer);
         };
         (at, contract) = (buyer, junction.front);

@@ -21,7 +21,7 @@ use vfabric::{
     messages::{Instance, RuntimeCommand, RuntimeEvent},
 };
 
-use super::{consumer_of, message_filter::MessageFilter};
+use super::{borrower_of, message_filter::MessageFilter};
 
 /// The state of the changed outputs.
 pub(crate) struct OutputState {
@@ -123,7 +123,7 @@ impl OutputState {
         );
     }
 
-    /// Checks that an instance is marked as abroad exactly if its consumer belongs to another domain.
+    /// Checks that an instance is marked as abroad exactly if its borrower belongs to another domain.
     fn check_abroad(&mut self, world: &Engine, node: NodeNo, instance: &Instance, abroad: bool) {
         let Some(managers) = world.managers(node) else { return };
         let contract = managers
@@ -131,11 +131,11 @@ impl OutputState {
             .living()
             .find(|allocation| allocation.id == instance.allocation)
             .and_then(|allocation| allocation.contract);
-        let Some(consumer) = contract.and_then(|contract| consumer_of(world, node, contract)) else { return };
-        if abroad != (world.domain(consumer) != world.domain(node)) {
+        let Some(borrower) = contract.and_then(|contract| borrower_of(world, node, contract)) else { return };
+        if abroad != (world.domain(borrower) != world.domain(node)) {
             let name = world.name(node);
-            let consumer = world.name(consumer);
-            self.error = Some(format!("{name} runs a workload of {consumer} with the wrong value of abroad: {abroad}"));
+            let borrower = world.name(borrower);
+            self.error = Some(format!("{name} runs a workload of {borrower} with the wrong value of abroad: {abroad}"));
         }
     }
 

@@ -23,9 +23,9 @@ pub(super) struct Parties(BTreeMap<(NodeNo, ContractId, OneSided), Time>);
 enum OneSided {
     /// The contract is live.
     Lives,
-    /// The buyer's allocation is active.
+    /// The borrower's allocation is active.
     Active,
-    /// The consumer's allocation is active, but the provider has none.
+    /// The borrower's allocation is active, but the provider has none.
     FarEnd,
 }
 
@@ -65,11 +65,11 @@ impl Parties {
             }
         }
         for contract in invariants::without_far_end(&managers) {
-            let is_consumer = |managers: &Managers| {
+            let is_borrower = |managers: &Managers| {
                 managers.contract.contract(&contract).is_some_and(|contract| contract.role == Side::Consumer)
             };
-            let consumer = up.iter().find(|(_, managers)| is_consumer(managers));
-            one_sided.extend(consumer.map(|(node, _)| (*node, contract, OneSided::FarEnd)));
+            let borrower = up.iter().find(|(_, managers)| is_borrower(managers));
+            one_sided.extend(borrower.map(|(node, _)| (*node, contract, OneSided::FarEnd)));
         }
         self.0.retain(|what, _| one_sided.contains(what));
         one_sided.into_iter().try_for_each(|what| self.check_one_sided(world, what))
@@ -82,7 +82,7 @@ impl Parties {
         let own = world.managers(node).and_then(|managers| managers.contract.contract(&contract));
         let lease = lease(world, node).max(own.and_then(|contract| contract.away).unwrap_or_default());
         let since = *self.0.entry(what).or_insert(now);
-        // A restarted provider waits up to a lease until it is active, and its buyer needs up to another one to learn
+        // A restarted provider waits up to a lease until it is active, and its borrower needs up to another one to learn
         // of it.
         let most = if kind == OneSided::Lives { lease } else { lease.times(2) }.plus(SLACK);
         if now.since(since) > most {

@@ -173,7 +173,7 @@ impl World {
 }
 
 /// Returns whether the message is a contract, which names the one that backs it, or the opening of a peering, in which
-/// the consumer names its own contract.
+/// the borrower names its own contract.
 fn names_what_backs_it(bytes: &[u8]) -> bool {
     let contract = |response: ResponseMessage| matches!(response.answer, Response::Contract(_));
     let opening = |message: FabricRequestMessage| matches!(message.request, FabricRequest::ResourceRequest(_));

@@ -259,9 +259,9 @@ impl Auditor {
         temporary
     }
 
-    /// Follows a chain of contracts from the consumer. Returns whether it ends at an active allocation of type `Node`.
-    fn has_far_end(&self, consumer: usize, contract: ContractId, visited: &mut BTreeSet<usize>) -> bool {
-        let Some(mut contract) = self.contract(consumer, |row| row.id == contract) else { return false };
+    /// Follows a chain of contracts from the borrower. Returns whether it ends at an active allocation of type `Node`.
+    fn has_far_end(&self, borrower: usize, contract: ContractId, visited: &mut BTreeSet<usize>) -> bool {
+        let Some(mut contract) = self.contract(borrower, |row| row.id == contract) else { return false };
         loop {
             let Some(&seller) = self.by_id.get(&contract.seller) else { return false };
             // Nodes don't buy their own offers, so a chain with a loop has no valid end.

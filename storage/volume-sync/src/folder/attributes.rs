@@ -58,7 +58,7 @@ pub(super) fn apply(file: &File, wanted: &Attributes) -> Result<(), Error> {
     Ok(fs::futimens(file, &timestamps(wanted.modified))?)
 }
 
-pub(super) fn apply_to_link(folder: &File, name: &OsStr, wanted: &Attributes) -> Result<(), Error> {
+pub(super) fn apply_to_symlink(folder: &File, name: &OsStr, wanted: &Attributes) -> Result<(), Error> {
     let flags = AtFlags::SYMLINK_NOFOLLOW;
     fs::chownat(folder, name, Some(Uid::from_raw(wanted.user)), Some(Gid::from_raw(wanted.group)), flags)?;
     Ok(fs::utimensat(folder, name, &timestamps(wanted.modified), flags)?)

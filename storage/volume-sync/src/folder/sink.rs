@@ -314,7 +314,7 @@ impl Pass {
             Kind::File(_) => Ok(self.root.open(path, OFlags::CREATE | OFlags::EXCL).map(drop)?),
             Kind::Symlink(target) => {
                 symlinkat(target.as_slice(), &folder, name)?;
-                attributes::apply_to_link(&folder, name, attributes)
+                attributes::apply_to_symlink(&folder, name, attributes)
             }
             Kind::HardLink(target) => {
                 let (target_folder, target) = self.root.locate(target)?;

@@ -39,7 +39,7 @@ struct Entries {
     /// The number of the last entry for each path, by the path's digest.
     latest: BTreeMap<[u8; 12], u64>,
     /// The entry that each hard link refers to, by the link's number.
-    link_targets: BTreeMap<u64, u64>,
+    hard_link_targets: BTreeMap<u64, u64>,
 }
 
 /// The snapshot that is being written.
@@ -90,7 +90,7 @@ impl Entries {
             piece_count: 0,
             entry_count: 0,
             latest: BTreeMap::new(),
-            link_targets: BTreeMap::new(),
+            hard_link_targets: BTreeMap::new(),
         })
     }
 
@@ -112,11 +112,11 @@ impl Entries {
         self.entry_count += 1;
         if let Kind::HardLink(target) = &piece.kind {
             let target = *self.latest.get(&key(target)).ok_or(Error::Protocol)?;
-            let file = self.link_targets.get(&target).copied().unwrap_or(target);
-            self.link_targets.insert(self.entry_count, file);
+            let file = self.hard_link_targets.get(&target).copied().unwrap_or(target);
+            self.hard_link_targets.insert(self.entry_count, file);
         }
         self.latest.insert(key(&piece.path), self.entry_count);
-        if self.latest.len().max(self.link_targets.len()) as u64 > MAX_FILES {
+        if self.latest.len().max(self.hard_link_targets.len()) as u64 > MAX_FILES {
             return Err(Error::TooManyFiles);
         }
         if entry.size > 0 { self.add_file(&piece, entry) } else { self.push(&piece) }
@@ -162,7 +162,7 @@ impl Entries {
         // A file with hard links is written under the first of its names that stays, and the other names link to that.
         let mut first_names = BTreeMap::new();
         self.for_each_piece(|entries, number, piece| {
-            if let Some(file) = entries.link_targets.get(&number)
+            if let Some(file) = entries.hard_link_targets.get(&number)
                 && entries.is_latest(number, &piece)
             {
                 first_names.entry(*file).or_insert(piece.path);
@@ -171,7 +171,7 @@ impl Entries {
         })?;
         self.for_each_piece(|entries, number, mut piece| {
             let is_latest = entries.is_latest(number, &piece);
-            if let Some(file) = entries.link_targets.get(&number) {
+            if let Some(file) = entries.hard_link_targets.get(&number) {
                 match first_names.get(file) {
                     Some(first) if is_latest && *first != piece.path => piece.kind = Kind::HardLink(first.clone()),
                     _ => return Ok(()),

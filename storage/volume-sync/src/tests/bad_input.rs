@@ -90,7 +90,7 @@ fn paths_and_lists_are_checked_when_they_are_decoded() {
 }
 
 #[test]
-fn links_lead_nowhere() {
+fn symlinks_lead_nowhere() {
     let [target, outside] = folders();
     fs::write(outside.path().join("file"), "private").unwrap();
     let before = describe(&outside);
@@ -98,12 +98,12 @@ fn links_lead_nowhere() {
     let path = |path: &str| RelativePath::new(path.as_ref()).unwrap();
     let attributes = Attributes { user: own.uid(), group: own.gid(), ..Attributes::default() };
     let piece = |name, kind| Piece { path: path(name), attributes: attributes.clone(), kind };
-    let link = piece("link", Kind::Symlink(ByteBuf::from(outside.path().to_str().unwrap())));
+    let symlink = piece("link", Kind::Symlink(ByteBuf::from(outside.path().to_str().unwrap())));
     for (volume, pieces) in [
-        (ONLY, vec![link.clone(), piece("link/new", Kind::Folder)]),
+        (ONLY, vec![symlink.clone(), piece("link/new", Kind::Folder)]),
         (ONLY, vec![piece("link/file", Kind::Folder)]),
-        (ONLY, vec![link.clone(), piece("copy", Kind::HardLink(path("link/file")))]),
-        (VolumeId::of("settings.file"), vec![link]),
+        (ONLY, vec![symlink.clone(), piece("copy", Kind::HardLink(path("link/file")))]),
+        (VolumeId::of("settings.file"), vec![symlink]),
     ] {
         let mut server = Folders { roots: [(volume, target.path().to_owned())].into(), ..writable(&target) }.server();
         server.respond(Request::Prepare(vec![(volume, 0)])).unwrap();

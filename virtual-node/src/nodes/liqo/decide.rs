@@ -31,12 +31,12 @@ const DENIAL_TIMEOUT: Span = Span::secs(20);
 const NODE_TIMEOUT: Span = Span::secs(300);
 /// How long a pod on a ready node may lack the status of its containers. Liqo reports none for a pod that the provider refuses.
 const STATUS_TIMEOUT: Span = Span::secs(120);
-/// How long new contracts don't use Liqo with a provider at which it has failed: the buyer pays for each attempt.
+/// How long new contracts don't use Liqo with a provider at which it has failed: the borrower pays for each attempt.
 const FAILURE_PAUSE: Span = Span::secs(600);
 /// How long the pods of a node may take to end: those of a lost provider never do.
 const DRAIN_GRACE: Span = Span::secs(90);
 
-/// Liqo's objects in the buyer's cluster.
+/// Liqo's objects in the borrower's cluster.
 #[derive(Debug, Default)]
 pub(super) struct LiqoObjects {
     /// The slices of this program.

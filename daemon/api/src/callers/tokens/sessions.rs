@@ -273,7 +273,7 @@ mod tests {
     }
 
     impl Tokens {
-        fn link(&self, token: &str) -> String {
+        fn login_link(&self, token: &str) -> String {
             self.login_code(self.caller(token).unwrap(), SessionBody::default()).code
         }
 
@@ -328,7 +328,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let now = Arc::new(AtomicU64::new(0));
         let tokens = start(folder.path(), &now);
-        let [in_time, too_late] = [tokens.link("admin"), tokens.link("admin")];
+        let [in_time, too_late] = [tokens.login_link("admin"), tokens.login_link("admin")];
         now.store(59_999, Ordering::Relaxed);
         let session = tokens.once(&in_time).unwrap();
         now.store(60_000, Ordering::Relaxed);
@@ -347,9 +347,9 @@ mod tests {
         let user = "ana".parse().ok();
         let body = TokenBody { name: "laptop".to_owned(), user, scope: Scope::Operate, ttl: None };
         let token = tokens.create(body, None).unwrap().token;
-        let first = tokens.click(&tokens.link(&token), None).unwrap();
+        let first = tokens.click(&tokens.login_link(&token), None).unwrap();
         let later = tokens.resume(&first.key.unwrap()).unwrap();
-        let single = tokens.once(&tokens.link(&token)).unwrap();
+        let single = tokens.once(&tokens.login_link(&token)).unwrap();
         assert_eq!([first.user, later.user, single.user], [user; 3]);
     }
 
@@ -358,13 +358,16 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let tokens = start(folder.path(), &Arc::default());
         let guest = tokens.issue(Scope::Read);
-        let last = (0..MAX_LOGINS).fold(guest.clone(), |token, _| tokens.once(&tokens.link(&token)).unwrap().token);
+        let last =
+            (0..MAX_LOGINS).fold(guest.clone(), |token, _| tokens.once(&tokens.login_link(&token)).unwrap().token);
         assert!(
-            tokens.once(&tokens.link(&last)).is_err_and(|error| error.to_string().contains("log some browsers out"))
+            tokens
+                .once(&tokens.login_link(&last))
+                .is_err_and(|error| error.to_string().contains("log some browsers out"))
         );
         assert_eq!(tokens.stored.read().len(), 1 + MAX_LOGINS);
-        assert!(tokens.once(&tokens.link(&guest)).is_ok());
-        assert!(tokens.click(&tokens.link("admin"), None).is_ok());
+        assert!(tokens.once(&tokens.login_link(&guest)).is_ok());
+        assert!(tokens.click(&tokens.login_link("admin"), None).is_ok());
     }
 
     #[test]
@@ -372,11 +375,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let tokens = start(folder.path(), &Arc::default());
         let guest = tokens.issue(Scope::Read);
-        let session = tokens.once(&tokens.link(&guest)).unwrap().token;
-        let admins = tokens.link("admin");
-        let oldest = tokens.link(&guest);
-        let later: Vec<_> = (0..MAX_CODES).map(|_| tokens.link(&session)).collect();
-        assert_eq!([&admins, &oldest, &later[0]].map(|link| tokens.once(link).is_ok()), [true, false, true]);
+        let session = tokens.once(&tokens.login_link(&guest)).unwrap().token;
+        let admins = tokens.login_link("admin");
+        let oldest = tokens.login_link(&guest);
+        let later: Vec<_> = (0..MAX_CODES).map(|_| tokens.login_link(&session)).collect();
+        assert_eq!(
+            [&admins, &oldest, &later[0]].map(|login_link| tokens.once(login_link).is_ok()),
+            [true, false, true]
+        );
     }
 
     #[test]
@@ -384,7 +390,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let now = Arc::default();
         let tokens = start(folder.path(), &now);
-        let first = tokens.click(&tokens.link("admin"), None).unwrap();
+        let first = tokens.click(&tokens.login_link("admin"), None).unwrap();
         let key = first.key.unwrap();
         assert_eq!((tokens.scope(&first.token), tokens.scope(&key)), (Some(Scope::Admin), Some(Scope::Read)));
         assert!(tokens.resume(&first.token).is_err(), "a session can't prolong itself");
@@ -405,14 +411,14 @@ mod tests {
     fn a_second_click_ends_a_login_only_if_it_comes_from_another_browser() {
         let folder = tempfile::tempdir().unwrap();
         let tokens = start(folder.path(), &Arc::default());
-        let link = tokens.link("admin");
-        let other_link = tokens.link("admin");
-        let first = tokens.click(&link, None).unwrap();
-        let other = tokens.click(&other_link, None).unwrap();
-        let second = tokens.click(&link, first.key.as_ref()).unwrap();
+        let login_link = tokens.login_link("admin");
+        let other_login_link = tokens.login_link("admin");
+        let first = tokens.click(&login_link, None).unwrap();
+        let other = tokens.click(&other_login_link, None).unwrap();
+        let second = tokens.click(&login_link, first.key.as_ref()).unwrap();
         assert_eq!([&first, &second].map(|session| tokens.scope(&session.token)), [Some(Scope::Admin); 2]);
 
-        assert!(tokens.click(&link, other.key.as_ref()).is_err());
+        assert!(tokens.click(&login_link, other.key.as_ref()).is_err());
         assert_eq!(
             [&first, &second, &other].map(|session| tokens.scope(&session.token)),
             [None, None, Some(Scope::Admin)]
@@ -424,8 +430,8 @@ mod tests {
     fn a_new_link_ends_the_previous_key_of_its_browser() {
         let folder = tempfile::tempdir().unwrap();
         let tokens = start(folder.path(), &Arc::default());
-        let old = tokens.click(&tokens.link("admin"), None).unwrap();
-        let new = tokens.click(&tokens.link("admin"), old.key.as_ref()).unwrap();
+        let old = tokens.click(&tokens.login_link("admin"), None).unwrap();
+        let new = tokens.click(&tokens.login_link("admin"), old.key.as_ref()).unwrap();
         assert!(tokens.resume(&old.key.unwrap()).is_err());
         assert!(tokens.scope(&old.token).is_none());
 
@@ -441,17 +447,17 @@ mod tests {
         let bob = |scope| {
             tokens.create(TokenBody { name: "bob".to_owned(), user: None, scope, ttl: None }, None).unwrap().token
         };
-        let link = tokens.link(&bob(Scope::Admin));
+        let login_link = tokens.login_link(&bob(Scope::Admin));
         tokens.revoke("bob").unwrap();
         bob(Scope::Read);
-        assert!(tokens.click(&link, None).is_err());
+        assert!(tokens.click(&login_link, None).is_err());
     }
 
     #[test]
     fn logging_out_ends_the_key_and_all_tabs_of_one_browser() {
         let folder = tempfile::tempdir().unwrap();
         let tokens = start(folder.path(), &Arc::default());
-        let [first, other] = [(); 2].map(|()| tokens.click(&tokens.link("admin"), None).unwrap());
+        let [first, other] = [(); 2].map(|()| tokens.click(&tokens.login_link("admin"), None).unwrap());
         let key = first.key.clone().unwrap();
         let tab = tokens.resume(&key).unwrap();
         tokens.log_out(&tokens.caller(&tab.token).unwrap()).unwrap();

@@ -32,7 +32,7 @@ fn with_gpus(managers: &Managers, id: &IntentId) -> Vec<(String, PodPlace)> {
         let mut allocations = managers.rear.living().map(|allocation| allocation.id);
         allocations
             .find(|allocation| {
-                managers.vfabric.consumer().request_at(Placement::Local(*allocation), name) == Some(request)
+                managers.vfabric.borrower().request_at(Placement::Local(*allocation), name) == Some(request)
             })
             .map(PodPlace::Here)
     };

@@ -19,7 +19,7 @@ impl LastServices {
         let reading = agent.read(move |managers, _| {
             let mut all = all.lock();
             let fabric = &managers.vfabric;
-            let Some(request) = fabric.consumer().request_at(on, &workload) else {
+            let Some(request) = fabric.borrower().request_at(on, &workload) else {
                 return fabric.may_run_at(on, &workload).then(|| all.get(&(on, workload)).cloned())?;
             };
             let Some(services) = managers.orchestrator.services(request) else {

@@ -60,7 +60,7 @@ enum Welcome {
 
 /// Why a workload got no link.
 pub(crate) enum LinkError {
-    /// The other provider is out of reach, but the customer may still forward the connection.
+    /// The other provider is out of reach, but the borrower may still forward the connection.
     NoPath(Refusal),
     /// The other provider was reached, and the workload there doesn't accept the connection.
     Refused(Refusal),
@@ -73,14 +73,14 @@ impl From<Failure> for LinkError {
 }
 
 impl Tunnels {
-    /// Passes the latest permit of a customer's workload to the Network Manager.
+    /// Passes the latest permit of a borrower's workload to the Network Manager.
     pub(crate) async fn hold_permit(&self, guest: Guest, permit: Option<Permit>) {
         if let Ok(networks) = self.networks() {
             networks.state.agent.send_network_input(Input::Permit(guest, permit)).await;
         }
     }
 
-    /// Connects a customer's workload to a port of the replica that has this token, without the customer.
+    /// Connects a borrower's workload to a port of the replica that has this token, without the borrower.
     pub(crate) async fn open_link(
         &self,
         guest: Guest,
@@ -132,7 +132,7 @@ impl Tunnels {
 }
 
 impl Networks {
-    /// Connects a link that `peer` has brought to a customer's workload, until both directions have ended.
+    /// Connects a link that `peer` has brought to a borrower's workload, until both directions have ended.
     pub(super) async fn accept_link(
         &self,
         peer: NodeId,

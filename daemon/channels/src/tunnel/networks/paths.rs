@@ -1,4 +1,4 @@
-//! The paths of links, which providers report to their customer so that it can show them.
+//! The paths of links, which providers report to their borrower so that it can show them.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ use crate::tunnel::{
     messages::{read, write},
 };
 
-/// The tokens of the replicas that a workload reaches without its customer, each with its path.
+/// The tokens of the replicas that a workload reaches without its borrower, each with its path.
 type Report = Vec<(Key, Path)>;
 
-/// At a customer: the latest report for the workload under each contract.
+/// At a borrower: the latest report for the workload under each contract.
 #[derive(Default)]
 pub(super) struct Reports(Mutex<BTreeMap<ContractId, Report>>);
 
@@ -54,7 +54,7 @@ impl Tunnels {
         paths
     }
 
-    /// Sends a customer the paths of its workload, and each change. Returns why that has ended.
+    /// Sends a borrower the paths of its workload, and each change. Returns why that has ended.
     pub(in crate::tunnel) async fn send_paths(&self, guest: Guest, stream: &mut (impl AsyncWrite + Unpin)) -> Failure {
         let sending = async {
             let mut replies = self.networks().map_err(Failure::Refused)?.call(Call::Paths(guest));

@@ -29,39 +29,39 @@ async fn carry(end: &End, secret: u8, listen: &str) -> Handle {
 /// Returns both ends of a contract, each with a transport.
 async fn pair(listen: &str) -> ((End, Handle), (End, Handle)) {
     let timeouts = Timeouts { report: Duration::from_millis(1), ..Timeouts::default() };
-    let consumer = End::new(CONSUMER, timeouts);
+    let borrower = End::new(BORROWER, timeouts);
     let provider = End::new(PROVIDER, timeouts);
-    let near = carry(&consumer, 21, listen).await;
+    let near = carry(&borrower, 21, listen).await;
     let far = carry(&provider, 22, listen).await;
     near.know(far.id(), far.listening().await);
     far.know(near.id(), near.listening().await);
     let to = |node| Party { node, addresses: Vec::new() };
-    consumer.tunnels.install(Route { peer: to(far.id()), ..route(Side::Consumer) });
+    borrower.tunnels.install(Route { peer: to(far.id()), ..route(Side::Consumer) });
     provider.tunnels.install(Route { peer: to(near.id()), ..route(Side::Provider) });
-    ((consumer, near), (provider, far))
+    ((borrower, near), (provider, far))
 }
 
 async fn check(listen: &str) {
-    let ((mut consumer, near), (mut provider, far)) = pair(listen).await;
+    let ((mut borrower, near), (mut provider, far)) = pair(listen).await;
 
     // Requests in both directions.
-    consumer.requests(1);
+    borrower.requests(1);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(1).await, Ok(done()));
+    assert_eq!(borrower.answer(1).await, Ok(done()));
     provider.requests(2);
-    assert!(matches!(consumer.next_event().await, TestEvent::Request(_)));
+    assert!(matches!(borrower.next_event().await, TestEvent::Request(_)));
     assert_eq!(provider.answer(2).await, Ok(done()));
 
     // A component.
     let bytes: Vec<u8> = (0..1_000_000_u32).map(|n| n as u8).collect();
     let digest = digest_of(&bytes);
-    consumer.fake.modules.lock().unwrap().insert(digest, bytes.clone());
-    consumer.tunnels.send_module(3, CONTRACT, digest);
-    assert_eq!(consumer.answer(3).await, Ok(done()));
+    borrower.fake.modules.lock().unwrap().insert(digest, bytes.clone());
+    borrower.tunnels.send_module(3, CONTRACT, digest);
+    assert_eq!(borrower.answer(3).await, Ok(done()));
     assert_eq!(provider.fake.modules.lock().unwrap().get(&digest), Some(&bytes));
 
     // A connection whose directions end one after the other.
-    let mut user = soon(consumer.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
+    let mut user = soon(borrower.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
     let mut workload = soon(provider.accepted.recv()).await.unwrap();
     let requesting = async {
         user.write_all(&bytes).await.unwrap();
@@ -80,7 +80,7 @@ async fn check(listen: &str) {
     drop((user, workload));
 
     // The user disconnects in the middle of a request.
-    let mut user = soon(consumer.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
+    let mut user = soon(borrower.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
     let mut workload = soon(provider.accepted.recv()).await.unwrap();
     user.write_all(b"half").await.unwrap();
     user.flush().await.unwrap();
@@ -89,14 +89,14 @@ async fn check(listen: &str) {
     assert_eq!(soon(workload.read(&mut [0])).await.unwrap(), 0);
 
     // The provider's router is removed.
-    let mut user = soon(consumer.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
+    let mut user = soon(borrower.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
     let _workload = soon(provider.accepted.recv()).await.unwrap();
     provider.tunnels.remove(CONTRACT);
     assert!(soon(user.read(&mut [0])).await.is_err(), "the stream must end with an error");
     drop(user);
-    consumer.requests(4);
-    assert_eq!(consumer.refusal(4).await.code(), Code::Unavailable);
-    consumer.metered(0).await;
+    borrower.requests(4);
+    assert_eq!(borrower.refusal(4).await.code(), Code::Unavailable);
+    borrower.metered(0).await;
     soon(async { tokio::join!(near.stop(), far.stop()) }).await;
 }
 
@@ -110,12 +110,12 @@ async fn everything_holds_over_quic() {
     Box::pin(check("/ip4/127.0.0.1/udp/0/quic-v1")).await;
 }
 
-/// Returns consumer, near relay, far relay and provider, each with a transport.
+/// Returns borrower, near relay, far relay and provider, each with a transport.
 async fn chain(listen: &str, streams: u32) -> [(End, Handle); 4] {
-    let nodes = [(CONTRACT, CONSUMER), (CONTRACT, NEAR), (MIDDLE, FAR), (LAST, PROVIDER)];
-    let [consumer, near, far, provider] = nodes.map(|(contract, node)| End::under(contract, node, QUICK));
+    let nodes = [(CONTRACT, BORROWER), (CONTRACT, NEAR), (MIDDLE, FAR), (LAST, PROVIDER)];
+    let [borrower, near, far, provider] = nodes.map(|(contract, node)| End::under(contract, node, QUICK));
     let [a, b, c, d] = [
-        carry(&consumer, 21, listen).await,
+        carry(&borrower, 21, listen).await,
         carry(&near, 22, listen).await,
         carry(&far, 23, listen).await,
         carry(&provider, 24, listen).await,
@@ -125,32 +125,32 @@ async fn chain(listen: &str, streams: u32) -> [(End, Handle); 4] {
         other.know(one.id(), one.listening().await);
     }
     let to = |node| Party { node, addresses: Vec::new() };
-    consumer.tunnels.install(Route { peer: to(b.id()), streams, ..route(Side::Consumer) });
+    borrower.tunnels.install(Route { peer: to(b.id()), streams, ..route(Side::Consumer) });
     near.tunnels.join(RelayRoute { streams, ..junction(CONTRACT, a.id(), MIDDLE, c.id()) });
     far.tunnels.join(RelayRoute { streams, ..junction(MIDDLE, b.id(), LAST, d.id()) });
     provider.tunnels.install(Route { contract: LAST, peer: to(c.id()), streams, ..route(Side::Provider) });
-    [(consumer, a), (near, b), (far, c), (provider, d)]
+    [(borrower, a), (near, b), (far, c), (provider, d)]
 }
 
 async fn check_chain(listen: &str) {
-    let [(mut consumer, a), (mut near, b), (far, c), (mut provider, d)] = chain(listen, 3).await;
+    let [(mut borrower, a), (mut near, b), (far, c), (mut provider, d)] = chain(listen, 3).await;
 
-    consumer.requests(1);
+    borrower.requests(1);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(1).await, Ok(done()));
+    assert_eq!(borrower.answer(1).await, Ok(done()));
     provider.requests(2);
-    assert!(matches!(consumer.next_event().await, TestEvent::Request(_)));
+    assert!(matches!(borrower.next_event().await, TestEvent::Request(_)));
     assert_eq!(provider.answer(2).await, Ok(done()));
 
     let bytes: Vec<u8> = (0..1_000_000_u32).map(|n| n as u8).collect();
     let digest = digest_of(&bytes);
-    consumer.fake.modules.lock().unwrap().insert(digest, bytes.clone());
-    consumer.tunnels.send_module(3, CONTRACT, digest);
-    assert_eq!(consumer.answer(3).await, Ok(done()));
+    borrower.fake.modules.lock().unwrap().insert(digest, bytes.clone());
+    borrower.tunnels.send_module(3, CONTRACT, digest);
+    assert_eq!(borrower.answer(3).await, Ok(done()));
     assert_eq!(provider.fake.modules.lock().unwrap().get(&digest), Some(&bytes));
 
     // One direction ends while the other continues.
-    let mut user = consumer.opens().await.unwrap();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
     user.write_all(b"request").await.unwrap();
     user.shutdown().await.unwrap();
@@ -167,7 +167,7 @@ async fn check_chain(listen: &str) {
     drop((user, workload));
 
     // A router is removed in the middle of a request.
-    let mut user = consumer.opens().await.unwrap();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
     user.write_all(b"half").await.unwrap();
     user.flush().await.unwrap();
@@ -176,14 +176,14 @@ async fn check_chain(listen: &str) {
     assert!(soon(user.read(&mut [0])).await.is_err(), "the stream must end with an error");
     assert_eq!(soon(workload.read(&mut [0])).await.unwrap(), 0);
     drop(user);
-    consumer.requests(4);
-    assert_eq!(consumer.refusal(4).await.code(), Code::Unavailable);
+    borrower.requests(4);
+    assert_eq!(borrower.refusal(4).await.code(), Code::Unavailable);
     near.metered(0).await;
 
     // The next hop has stopped.
     soon(c.stop()).await;
-    consumer.requests(5);
-    assert_eq!(consumer.refusal(5).await.code(), Code::Unavailable);
+    borrower.requests(5);
+    assert_eq!(borrower.refusal(5).await.code(), Code::Unavailable);
     soon(async { tokio::join!(a.stop(), b.stop(), d.stop()) }).await;
 }
 
@@ -202,12 +202,12 @@ async fn everything_holds_through_relays_over_quic() {
 const UNDER_WAY: usize = 3 * (9 << 20);
 
 async fn check_flow(listen: &str) {
-    let [(consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
-    let user = consumer.opens().await.unwrap();
+    let [(borrower, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
+    let user = borrower.opens().await.unwrap();
     let workload = provider.accepts().await;
     let total = UNDER_WAY + (8 << 20);
     let streams: [(Box<dyn Stream>, Box<dyn Stream>); 2] = {
-        let other_user = consumer.opens().await.unwrap();
+        let other_user = borrower.opens().await.unwrap();
         let other_workload = provider.accepts().await;
         [(user, Box::new(workload)), (Box::new(other_workload), other_user)]
     };
@@ -262,13 +262,13 @@ const STALLED: (usize, usize) = (64, 32 << 20);
 
 /// Between the two relays, all streams share one connection.
 async fn check_stall(listen: &str) {
-    let [(mut consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 64).await;
+    let [(mut borrower, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 64).await;
     let (streams, unread) = STALLED;
     let sent = tokio::sync::watch::Sender::new(0);
     let mut users = Vec::new();
     let mut writing = tokio::task::JoinSet::new();
     for _ in 0..streams {
-        users.push(consumer.opens().await.unwrap());
+        users.push(borrower.opens().await.unwrap());
         let mut workload = provider.accepts().await;
         let sent = sent.clone();
         writing.spawn(async move {
@@ -279,9 +279,9 @@ async fn check_stall(listen: &str) {
         });
     }
     soon(sent.subscribe().wait_for(|sent| *sent >= unread)).await.unwrap();
-    consumer.requests(1);
+    borrower.requests(1);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(1).await, Ok(done()));
+    assert_eq!(borrower.answer(1).await, Ok(done()));
     drop((users, writing));
     soon(async { tokio::join!(a.stop(), b.stop(), c.stop(), d.stop()) }).await;
 }
@@ -310,9 +310,9 @@ async fn send_until_failure(stream: &mut (impl AsyncWrite + Unpin)) -> usize {
 }
 
 async fn check_abandoned(listen: &str) {
-    let [(consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
+    let [(borrower, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
     for ends_request in [false, true] {
-        let mut user = consumer.opens().await.unwrap();
+        let mut user = borrower.opens().await.unwrap();
         let mut workload = provider.accepts().await;
         user.write_all(b"request").await.unwrap();
         user.flush().await.unwrap();
@@ -343,8 +343,8 @@ async fn download_ends_when_its_client_leaves_over_quic() {
 const UNREAD: usize = 200_000;
 
 async fn check_late_reader(listen: &str) {
-    let [(consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
-    let mut user = consumer.opens().await.unwrap();
+    let [(borrower, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 3).await;
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
     soon(workload.write_all(&[1; UNREAD])).await.unwrap();
     workload.shutdown().await.unwrap();

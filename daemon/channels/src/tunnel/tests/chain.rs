@@ -1,4 +1,4 @@
-//! A consumer and a provider that don't know each other, with two relays between them.
+//! A borrower and a provider that don't know each other, with two relays between them.
 
 use futures::FutureExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -9,16 +9,16 @@ use crate::tunnel::{
     secure::{self, Keys, MAX_SEALED},
 };
 
-/// The relay of the consumer's domain, and that of the provider's domain.
+/// The relay of the borrower's domain, and that of the provider's domain.
 pub(super) const NEAR: NodeId = NodeId([4; 32]);
 pub(super) const FAR: NodeId = NodeId([5; 32]);
 /// The contract between the relays, and the one between the far relay and the provider.
 pub(super) const MIDDLE: ContractId = ContractId([8; 16]);
 pub(super) const LAST: ContractId = ContractId([9; 16]);
 
-/// Consumer – near relay – far relay – provider; each reaches only its neighbours.
+/// Borrower – near relay – far relay – provider; each reaches only its neighbours.
 pub(super) struct Chain {
-    pub(super) consumer: End,
+    pub(super) borrower: End,
     pub(super) near: End,
     pub(super) far: End,
     pub(super) provider: End,
@@ -44,13 +44,13 @@ impl Chain {
     /// Creates the nodes without routers.
     pub(super) fn bare(timeouts: Timeouts) -> Self {
         let chain = Self {
-            consumer: End::under(CONTRACT, CONSUMER, timeouts),
+            borrower: End::under(CONTRACT, BORROWER, timeouts),
             near: End::under(CONTRACT, NEAR, timeouts),
             far: End::under(MIDDLE, FAR, timeouts),
             provider: End::under(LAST, PROVIDER, timeouts),
         };
-        let Self { consumer, near, far, provider } = &chain;
-        for (one, other) in [(consumer, near), (near, far), (far, provider)] {
+        let Self { borrower, near, far, provider } = &chain;
+        for (one, other) in [(borrower, near), (near, far), (far, provider)] {
             one.reaches(other);
             other.reaches(one);
         }
@@ -59,9 +59,9 @@ impl Chain {
 
     pub(super) fn at(timeouts: Timeouts) -> Self {
         let chain = Self::bare(timeouts);
-        let Self { consumer, near, far, provider } = &chain;
-        consumer.tunnels.install(Route { peer: party(NEAR), ..route(Side::Consumer) });
-        near.tunnels.join(junction(CONTRACT, CONSUMER, MIDDLE, FAR));
+        let Self { borrower, near, far, provider } = &chain;
+        borrower.tunnels.install(Route { peer: party(NEAR), ..route(Side::Consumer) });
+        near.tunnels.join(junction(CONTRACT, BORROWER, MIDDLE, FAR));
         far.tunnels.join(junction(MIDDLE, NEAR, LAST, PROVIDER));
         provider.tunnels.install(Route { contract: LAST, peer: party(FAR), ..route(Side::Provider) });
         chain
@@ -73,13 +73,13 @@ impl Chain {
 
     /// Returns both ends of a new connection.
     pub(super) async fn connection(&mut self) -> (Box<dyn Stream>, DuplexStream) {
-        (self.consumer.opens().await.unwrap(), self.provider.accepts().await)
+        (self.borrower.opens().await.unwrap(), self.provider.accepts().await)
     }
 
     /// Removes the router of one of the four nodes.
     fn cut(&self, which: usize) {
         match which {
-            0 => self.consumer.tunnels.remove(CONTRACT),
+            0 => self.borrower.tunnels.remove(CONTRACT),
             1 => self.near.tunnels.remove(CONTRACT),
             2 => self.near.tunnels.remove(MIDDLE),
             3 => self.far.tunnels.remove(MIDDLE),
@@ -91,22 +91,22 @@ impl Chain {
 
 #[tokio::test]
 async fn everything_passes_through_two_relays() {
-    let Chain { mut consumer, near, far, mut provider } = Chain::new();
-    consumer.requests(1);
+    let Chain { mut borrower, near, far, mut provider } = Chain::new();
+    borrower.requests(1);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(1).await, Ok(done()));
+    assert_eq!(borrower.answer(1).await, Ok(done()));
     provider.requests(2);
-    assert!(matches!(consumer.next_event().await, TestEvent::Request(_)));
+    assert!(matches!(borrower.next_event().await, TestEvent::Request(_)));
     assert_eq!(provider.answer(2).await, Ok(done()));
 
     let bytes: Vec<u8> = (0..1_000_000_u32).map(|n| n as u8).collect();
     let digest = digest_of(&bytes);
-    consumer.fake.modules.lock().unwrap().insert(digest, bytes.clone());
-    consumer.tunnels.send_module(3, CONTRACT, digest);
-    assert_eq!(consumer.answer(3).await, Ok(done()));
+    borrower.fake.modules.lock().unwrap().insert(digest, bytes.clone());
+    borrower.tunnels.send_module(3, CONTRACT, digest);
+    assert_eq!(borrower.answer(3).await, Ok(done()));
     assert_eq!(provider.fake.modules.lock().unwrap().get(&digest), Some(&bytes));
 
-    assert_eq!(*near.fake.known.lock().unwrap(), [CONSUMER, FAR]);
+    assert_eq!(*near.fake.known.lock().unwrap(), [BORROWER, FAR]);
     assert_eq!(*far.fake.known.lock().unwrap(), [NEAR, PROVIDER]);
 }
 
@@ -209,13 +209,13 @@ async fn a_router_removed_anywhere_ends_the_stream_everywhere() {
             let user = soon(user).await.unwrap();
             let _ = soon(workload).await.unwrap();
             assert!(user.is_err(), "the stream must end with an error: {which}");
-            let Chain { mut consumer, mut near, mut far, mut provider } = chain;
-            for end in [&mut consumer, &mut near, &mut far, &mut provider] {
+            let Chain { mut borrower, mut near, mut far, mut provider } = chain;
+            for end in [&mut borrower, &mut near, &mut far, &mut provider] {
                 assert_eq!(end.metered(0).await.streams, 0, "{which}");
             }
-            consumer.requests(1);
+            borrower.requests(1);
             let code = if which == 0 { Code::Closed } else { Code::Unavailable };
-            assert_eq!(consumer.refusal(1).await.code(), code, "{which}");
+            assert_eq!(borrower.refusal(1).await.code(), code, "{which}");
         }
     }
 }
@@ -285,7 +285,7 @@ async fn every_node_counts_the_transferred_bytes() {
     let whole = all(&onward, &backward);
     assert!(whole.up > 300_000);
     assert!(whole.down > 50_000);
-    for end in [&mut chain.consumer, &mut chain.near, &mut chain.far, &mut chain.provider] {
+    for end in [&mut chain.borrower, &mut chain.near, &mut chain.far, &mut chain.provider] {
         soon(end.counts(whole)).await;
     }
     // The provider's side opens this stream, and reads it to the end.
@@ -296,13 +296,13 @@ async fn every_node_counts_the_transferred_bytes() {
     messages::write(&mut stream, &Opening::new(Purpose::Fabric, RunNumber(1)), MAX_MESSAGE).await.unwrap();
     messages::write(&mut stream, &message(FabricRequest::Close), MAX_MESSAGE).await.unwrap();
     stream.flush().await.unwrap();
-    assert!(matches!(chain.consumer.next_event().await, TestEvent::Request(_)));
+    assert!(matches!(chain.borrower.next_event().await, TestEvent::Request(_)));
     soon(stream.read_to_end(&mut Vec::new())).await.unwrap();
     drop(stream);
     let both = all(&onward, &backward);
     assert!(both.up > whole.up + 48, "{whole:?} {both:?}");
     assert!(both.down > whole.down + 22 + 48, "{whole:?} {both:?}");
-    for end in [&mut chain.consumer, &mut chain.near, &mut chain.far] {
+    for end in [&mut chain.borrower, &mut chain.near, &mut chain.far] {
         soon(end.counts(both)).await;
     }
 }
@@ -325,30 +325,30 @@ impl End {
 async fn an_unreachable_next_hop_fails_at_once() {
     let mut chain = Chain::new();
     chain.far.fake.neighbours.lock().unwrap().remove(&PROVIDER);
-    chain.consumer.requests(1);
-    let refusal = chain.consumer.refusal(1).await;
+    chain.borrower.requests(1);
+    let refusal = chain.borrower.refusal(1).await;
     assert_eq!(refusal.code(), Code::Unavailable);
     assert!(refusal.text().contains("without a response"), "{refusal}");
-    let error = chain.consumer.opens_within(Duration::ZERO).await.err().unwrap();
+    let error = chain.borrower.opens_within(Duration::ZERO).await.err().unwrap();
     assert!(error.to_string().contains("without a response"), "{error}");
     chain.far.reaches(&chain.provider);
-    chain.consumer.requests(2);
-    assert_eq!(chain.consumer.answer(2).await, Ok(done()));
+    chain.borrower.requests(2);
+    assert_eq!(chain.borrower.answer(2).await, Ok(done()));
 }
 
 #[tokio::test]
 async fn dialling_the_next_hop_times_out() {
     let mut chain = Chain::at(Timeouts { opening: Duration::from_millis(20), ..QUICK });
     chain.far.fake.dial_hangs.store(true, Ordering::Relaxed);
-    chain.consumer.requests(1);
-    assert_eq!(chain.consumer.refusal(1).await.code(), Code::Unavailable);
+    chain.borrower.requests(1);
+    assert_eq!(chain.borrower.refusal(1).await.code(), Code::Unavailable);
     // Removing the router also ends the dialling.
     let mut chain = Chain::at(Timeouts { opening: Duration::from_secs(600), ..QUICK });
     chain.far.fake.dial_hangs.store(true, Ordering::Relaxed);
-    chain.consumer.requests(1);
+    chain.borrower.requests(1);
     while chain.far.metered(1).await.streams == 0 {}
     chain.far.tunnels.remove(LAST);
-    assert_eq!(chain.consumer.refusal(1).await.code(), Code::Unavailable);
+    assert_eq!(chain.borrower.refusal(1).await.code(), Code::Unavailable);
 }
 
 #[tokio::test]
@@ -356,8 +356,8 @@ async fn the_initiators_timeout_covers_two_relays() {
     let timeouts = Timeouts { opening: Duration::from_secs(600), proof: Duration::from_millis(20), ..QUICK };
     let mut chain = Chain::at(timeouts);
     chain.far.fake.dial_hangs.store(true, Ordering::Relaxed);
-    chain.consumer.requests(1);
-    assert_eq!(chain.consumer.refusal(1).await.code(), Code::Timeout);
+    chain.borrower.requests(1);
+    assert_eq!(chain.borrower.refusal(1).await.code(), Code::Timeout);
     assert!(
         Timeouts::default().proof >= 3 * Timeouts::default().opening,
         "must be enough for two relays and the remote end"

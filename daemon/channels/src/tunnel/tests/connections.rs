@@ -22,8 +22,8 @@ impl End {
 
 #[tokio::test]
 async fn each_direction_of_a_connection_ends_by_itself() {
-    let (consumer, mut provider) = pair();
-    let mut user = consumer.opens().await.unwrap();
+    let (borrower, mut provider) = pair();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
     user.write_all(b"request").await.unwrap();
     user.shutdown().await.unwrap();
@@ -40,8 +40,8 @@ async fn each_direction_of_a_connection_ends_by_itself() {
 
 #[tokio::test]
 async fn a_small_write_arrives_without_another() {
-    let (consumer, mut provider) = pair();
-    let mut user = consumer.opens().await.unwrap();
+    let (borrower, mut provider) = pair();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
     for _ in 0..3 {
         user.write_all(b"ping").await.unwrap();
@@ -56,8 +56,8 @@ async fn a_small_write_arrives_without_another() {
 
 #[tokio::test]
 async fn closing_either_end_of_a_stream_closes_the_other() {
-    let (mut consumer, mut provider) = pair();
-    let mut user = consumer.opens().await.unwrap();
+    let (mut borrower, mut provider) = pair();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
     user.write_all(b"half").await.unwrap();
     user.flush().await.unwrap();
@@ -65,9 +65,9 @@ async fn closing_either_end_of_a_stream_closes_the_other() {
     let mut received = Vec::new();
     soon(workload.read_to_end(&mut received)).await.unwrap();
     assert_eq!(received, b"half");
-    consumer.metered(0).await;
+    borrower.metered(0).await;
 
-    let mut user = consumer.opens().await.unwrap();
+    let mut user = borrower.opens().await.unwrap();
     drop(provider.accepts().await);
     let mut received = Vec::new();
     soon(user.read_to_end(&mut received)).await.unwrap();
@@ -76,9 +76,9 @@ async fn closing_either_end_of_a_stream_closes_the_other() {
 
 #[tokio::test]
 async fn failed_connections_have_a_reason() {
-    let (consumer, provider) = pair();
+    let (borrower, provider) = pair();
     let opening =
-        |contract, port| soon(consumer.tunnels.open_port(Protocol::Tcp, contract, "web", port, Duration::ZERO));
+        |contract, port| soon(borrower.tunnels.open_port(Protocol::Tcp, contract, "web", port, Duration::ZERO));
     let error = opening(CONTRACT, 81).await.err().unwrap();
     assert!(error.to_string().contains("allocation/web does not serve port 81"), "{error}");
     let error = opening(ContractId([0; 16]), 80).await.err().unwrap();
@@ -89,25 +89,25 @@ async fn failed_connections_have_a_reason() {
 
 #[tokio::test]
 async fn connections_are_limited_and_leave_room_for_requests() {
-    let (mut consumer, mut provider) = pair();
+    let (mut borrower, mut provider) = pair();
     let mut open = Vec::new();
     let target = vfabric::messages::Target::There { contract: CONTRACT, workload: "web".to_owned() };
     for _ in 0..3 {
-        assert!(!crate::expose::Opener::is_full(&consumer.tunnels, &target));
-        open.push((consumer.opens().await.unwrap(), provider.accepts().await));
+        assert!(!crate::expose::Opener::is_full(&borrower.tunnels, &target));
+        open.push((borrower.opens().await.unwrap(), provider.accepts().await));
     }
-    assert!(crate::expose::Opener::is_full(&consumer.tunnels, &target));
-    let error = consumer.opens_within(Duration::ZERO).await.err().unwrap();
+    assert!(crate::expose::Opener::is_full(&borrower.tunnels, &target));
+    let error = borrower.opens_within(Duration::ZERO).await.err().unwrap();
     assert!(error.to_string().contains("the borrower's limit of 3 open connections"), "{error}");
-    consumer.requests(1);
+    borrower.requests(1);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(1).await, Ok(done()));
+    assert_eq!(borrower.answer(1).await, Ok(done()));
     // The responder enforces the limit too, even if the initiator does not.
-    consumer.tunnels.0.routers.of(&CONTRACT).unwrap().connections.add_permits(1);
-    let error = consumer.opens_within(Duration::ZERO).await.err().unwrap();
+    borrower.tunnels.0.routers.of(&CONTRACT).unwrap().connections.add_permits(1);
+    let error = borrower.opens_within(Duration::ZERO).await.err().unwrap();
     assert!(error.to_string().contains("Overloaded"), "{error}");
     // With a longer timeout, a new connection waits for another one to end.
-    let (opened, ()) = tokio::join!(consumer.opens(), async { drop(open.pop()) });
+    let (opened, ()) = tokio::join!(borrower.opens(), async { drop(open.pop()) });
     opened.unwrap();
     drop(open);
     provider.metered(0).await;
@@ -115,13 +115,13 @@ async fn connections_are_limited_and_leave_room_for_requests() {
 
 #[tokio::test]
 async fn a_removed_router_ends_open_connections_from_either_end() {
-    for consumer_removes in [true, false] {
-        let (consumer, mut provider) = pair();
-        let mut user = consumer.opens().await.unwrap();
+    for borrower_removes in [true, false] {
+        let (borrower, mut provider) = pair();
+        let mut user = borrower.opens().await.unwrap();
         let mut workload = provider.accepts().await;
-        if consumer_removes {
+        if borrower_removes {
             let read = async { soon(user.read(&mut [0])).await };
-            let (read, ()) = tokio::join!(read, async { consumer.tunnels.remove(CONTRACT) });
+            let (read, ()) = tokio::join!(read, async { borrower.tunnels.remove(CONTRACT) });
             assert!(read.is_err());
             drop(user);
         } else {
@@ -134,8 +134,8 @@ async fn a_removed_router_ends_open_connections_from_either_end() {
 
 #[tokio::test]
 async fn a_router_installed_again_keeps_its_connections_unless_it_is_another() {
-    let (consumer, mut provider) = pair();
-    let mut user = consumer.opens().await.unwrap();
+    let (borrower, mut provider) = pair();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
     let mut moved = route(Side::Provider);
     moved.peer.addresses.push("/ip4/192.0.2.1/tcp/1".into());
@@ -150,10 +150,10 @@ async fn a_router_installed_again_keeps_its_connections_unless_it_is_another() {
 
 #[tokio::test]
 async fn both_ends_count_the_same_bytes() {
-    let (mut consumer, mut provider) = pair();
-    let mut user = consumer.opens().await.unwrap();
+    let (mut borrower, mut provider) = pair();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = provider.accepts().await;
-    assert_eq!(consumer.metered(1).await.streams, 1);
+    assert_eq!(borrower.metered(1).await.streams, 1);
     let up = async {
         user.write_all(&[1; 300_000]).await.unwrap();
         user.shutdown().await.unwrap();
@@ -170,7 +170,7 @@ async fn both_ends_count_the_same_bytes() {
     };
     soon(async { tokio::join!(up, down) }).await;
     drop(user);
-    let near = consumer.metered(0).await;
+    let near = borrower.metered(0).await;
     let far = provider.metered(0).await;
     assert_eq!(near, far);
     assert!((300_000..310_000).contains(&near.up), "{near:?}");
@@ -179,34 +179,34 @@ async fn both_ends_count_the_same_bytes() {
 
 #[tokio::test]
 async fn nothing_is_reported_while_nothing_passes() {
-    let (mut consumer, mut provider) = pair();
-    let user = consumer.opens().await.unwrap();
+    let (mut borrower, mut provider) = pair();
+    let user = borrower.opens().await.unwrap();
     let _workload = provider.accepts().await;
-    consumer.metered(1).await;
+    borrower.metered(1).await;
     // Traffic in flight during the last report causes a few more reports.
     let mut reports = 0;
-    while timeout(Duration::from_millis(50), consumer.events.recv()).await.is_ok() {
+    while timeout(Duration::from_millis(50), borrower.events.recv()).await.is_ok() {
         reports += 1;
         assert!(reports < 8, "reports must stop");
     }
     drop(user);
-    consumer.metered(0).await;
+    borrower.metered(0).await;
 }
 
 #[tokio::test]
 async fn connections_to_an_earlier_run_are_cut() {
-    let (consumer, mut provider) = pair();
-    let mut user = consumer.opens().await.unwrap();
+    let (borrower, mut provider) = pair();
+    let mut user = borrower.opens().await.unwrap();
     let _workload = provider.accepts().await;
     // The provider crashes: its open streams stay as they are.
     let mut back = End::new(PROVIDER, Timeouts::default());
     back.fake.starts.store(2, Ordering::Relaxed);
-    consumer.reaches(&back);
-    back.reaches(&consumer);
+    borrower.reaches(&back);
+    back.reaches(&borrower);
     back.tunnels.install(route(Side::Provider));
     back.requests(1);
     assert!(soon(user.read(&mut [0])).await.is_err(), "the stream must end with an error");
-    let mut user = consumer.opens().await.unwrap();
+    let mut user = borrower.opens().await.unwrap();
     let mut workload = back.accepts().await;
     workload.write_all(b"here").await.unwrap();
     soon(user.read_exact(&mut [0; 4])).await.unwrap();
@@ -214,19 +214,19 @@ async fn connections_to_an_earlier_run_are_cut() {
 
 #[tokio::test]
 async fn a_connection_waits_for_a_provider_that_restarts() {
-    let (consumer, _) = pair();
-    let gone = consumer.fake.neighbours.lock().unwrap().remove(&PROVIDER).unwrap();
+    let (borrower, _) = pair();
+    let gone = borrower.fake.neighbours.lock().unwrap().remove(&PROVIDER).unwrap();
     drop(gone);
     let back = async {
         tokio::task::yield_now().await;
         let back = End::new(PROVIDER, Timeouts::default());
-        consumer.reaches(&back);
+        borrower.reaches(&back);
         // Dialled before it knows the contract, the provider closes the stream without an answer.
         tokio::task::yield_now().await;
         back.tunnels.install(route(Side::Provider));
         back
     };
-    let (opened, mut back) = tokio::join!(consumer.opens(), back);
+    let (opened, mut back) = tokio::join!(borrower.opens(), back);
     opened.unwrap();
     back.accepts().await;
 }

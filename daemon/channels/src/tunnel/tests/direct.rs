@@ -16,8 +16,8 @@ impl End {
 }
 
 /// Sends many records each way, and ends each direction by itself. Returns in which directions the tap has seen the text.
-async fn exchange(consumer: &End, provider: &mut End, tap: &Tap) -> [bool; 2] {
-    let mut ends = [consumer.opens().await.unwrap(), Box::new(provider.accepts().await)];
+async fn exchange(borrower: &End, provider: &mut End, tap: &Tap) -> [bool; 2] {
+    let mut ends = [borrower.opens().await.unwrap(), Box::new(provider.accepts().await)];
     for _ in 0..2 {
         let [from, to] = &mut ends;
         let data = TEXT.repeat(10_000);
@@ -36,12 +36,12 @@ async fn exchange(consumer: &End, provider: &mut End, tap: &Tap) -> [bool; 2] {
 #[tokio::test]
 async fn neighbours_leave_the_encryption_to_the_transport_only_if_both_can() {
     for can in [[true, true], [true, false], [false, true]] {
-        let (consumer, mut provider) = pair();
+        let (borrower, mut provider) = pair();
         let tap = Tap::listening();
-        consumer.trusts_its_transport(can[0]);
+        borrower.trusts_its_transport(can[0]);
         provider.trusts_its_transport(can[1]);
-        consumer.is_tapped(PROVIDER, &tap);
-        assert_eq!(exchange(&consumer, &mut provider, &tap).await, [can == [true, true]; 2], "{can:?}");
+        borrower.is_tapped(PROVIDER, &tap);
+        assert_eq!(exchange(&borrower, &mut provider, &tap).await, [can == [true, true]; 2], "{can:?}");
     }
 }
 
@@ -49,8 +49,8 @@ async fn neighbours_leave_the_encryption_to_the_transport_only_if_both_can() {
 async fn a_relay_sees_no_plain_data() {
     let mut chain = Chain::new();
     let tap = Tap::listening();
-    chain.consumer.trusts_its_transport(true);
+    chain.borrower.trusts_its_transport(true);
     chain.provider.trusts_its_transport(true);
     chain.near.is_tapped(FAR, &tap);
-    assert_eq!(exchange(&chain.consumer, &mut chain.provider, &tap).await, [false; 2]);
+    assert_eq!(exchange(&chain.borrower, &mut chain.provider, &tap).await, [false; 2]);
 }

@@ -23,16 +23,16 @@ async fn a_relay_can_not_read_relayed_data() {
     let text = String::from_utf8(secret.to_vec()).unwrap();
 
     let request = undeploy("told-to-the-provider".into());
-    chain.consumer.tunnels.request(1, CONTRACT, message(request.clone()), Span::secs(600));
+    chain.borrower.tunnels.request(1, CONTRACT, message(request.clone()), Span::secs(600));
     assert!(matches!(chain.provider.next_event().await, TestEvent::Request(received) if received == message(request)));
-    let FabricResponse::Refused(refusal) = chain.consumer.answer(1).await.unwrap().answer else { panic!() };
+    let FabricResponse::Refused(refusal) = chain.borrower.answer(1).await.unwrap().answer else { panic!() };
     assert_eq!(refusal.text(), "told-to-the-provider");
 
     let module = secret.repeat(1000);
     let digest = digest_of(&module);
-    chain.consumer.fake.modules.lock().unwrap().insert(digest, module.clone());
-    chain.consumer.tunnels.send_module(2, CONTRACT, digest);
-    assert_eq!(chain.consumer.answer(2).await, Ok(done()));
+    chain.borrower.fake.modules.lock().unwrap().insert(digest, module.clone());
+    chain.borrower.tunnels.send_module(2, CONTRACT, digest);
+    assert_eq!(chain.borrower.answer(2).await, Ok(done()));
 
     let (mut user, mut workload) = chain.connection().await;
     user.write_all(secret).await.unwrap();
@@ -91,10 +91,10 @@ struct Seen {
 async fn with(tap: &Arc<Tap>, timeouts: Timeouts) -> Seen {
     let chain = Chain::at(timeouts);
     chain.near.is_tapped(FAR, tap);
-    let Chain { consumer, near: _near, far: _far, mut provider } = chain;
+    let Chain { borrower, near: _near, far: _far, mut provider } = chain;
     let user = async {
         let mut response = Vec::new();
-        let Ok(mut user) = consumer.opens_within(Duration::ZERO).await else { return (response, false) };
+        let Ok(mut user) = borrower.opens_within(Duration::ZERO).await else { return (response, false) };
         let _ = user.write_all(REQUEST).await;
         let _ = user.shutdown().await;
         let clean = user.read_to_end(&mut response).await.is_ok();
@@ -195,7 +195,7 @@ async fn a_part_that_a_relay_leaves_out_repeats_or_cuts_is_noticed() {
 async fn a_relay_with_a_key_of_its_own_gets_no_stream_from_either_end() {
     let mut chain = Chain::new();
     let evil = [66; 32];
-    let [consumer, provider] = SECRETS;
+    let [borrower, provider] = SECRETS;
     let stands_in = |contract, side, peer, remote_key| Route {
         contract,
         side,
@@ -204,15 +204,15 @@ async fn a_relay_with_a_key_of_its_own_gets_no_stream_from_either_end() {
         remote_key,
         streams: 3,
     };
-    chain.far.tunnels.install(stands_in(MIDDLE, Side::Provider, NEAR, public(&consumer)));
+    chain.far.tunnels.install(stands_in(MIDDLE, Side::Provider, NEAR, public(&borrower)));
     chain.far.tunnels.install(stands_in(LAST, Side::Consumer, PROVIDER, public(&provider)));
-    chain.consumer.requests(1);
-    assert_eq!(chain.consumer.refusal(1).await.code(), Code::Unavailable);
+    chain.borrower.requests(1);
+    assert_eq!(chain.borrower.refusal(1).await.code(), Code::Unavailable);
     chain.far.tunnels.request(2, LAST, message(FabricRequest::Close), Span::secs(600));
     assert_eq!(chain.far.refusal(2).await.code(), Code::Unavailable);
-    assert!(chain.consumer.opens_within(Duration::ZERO).await.is_err());
+    assert!(chain.borrower.opens_within(Duration::ZERO).await.is_err());
     assert!(soon(chain.far.tunnels.open_port(Protocol::Tcp, LAST, "web", 80, Duration::ZERO)).await.is_err());
-    for end in [&mut chain.consumer, &mut chain.far, &mut chain.provider] {
+    for end in [&mut chain.borrower, &mut chain.far, &mut chain.provider] {
         assert!(end.has_heard_nothing());
     }
 }
@@ -222,12 +222,12 @@ async fn a_replayed_stream_is_rejected() {
     let mut chain = Chain::new();
     let tap = Tap::listening();
     chain.near.is_tapped(FAR, &tap);
-    chain.consumer.requests(1);
+    chain.borrower.requests(1);
     assert!(matches!(chain.provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(chain.consumer.answer(1).await, Ok(done()));
+    assert_eq!(chain.borrower.answer(1).await, Ok(done()));
     let tape = tap.passed(true);
     assert!(tape.len() > 22 + 48 + 2 * 18);
-    // Replayed to the provider, and reflected to the consumer as if the provider had sent it.
+    // Replayed to the provider, and reflected to the borrower as if the provider had sent it.
     for (end, from) in [(&chain.far, NEAR), (&chain.near, FAR)] {
         let (mut replay, other) = duplex(PIPE);
         end.tunnels.accept(from, Box::new(other));
@@ -237,10 +237,10 @@ async fn a_replayed_stream_is_rejected() {
         assert!(answer.len() <= 48, "the response must be a handshake at most");
     }
     assert!(chain.provider.has_heard_nothing());
-    assert!(chain.consumer.has_heard_nothing());
+    assert!(chain.borrower.has_heard_nothing());
 }
 
-/// A relay that has sold the same provider's flavour to two customers can swap their streams, but gains nothing by it.
+/// A relay that has sold the same provider's flavour to two borrowers can swap their streams, but gains nothing by it.
 #[tokio::test]
 async fn a_stream_fails_at_the_end_of_another_contract() {
     let mut chain = Chain::new();
@@ -256,7 +256,7 @@ async fn a_stream_fails_at_the_end_of_another_contract() {
         streams: 3,
     });
     chain.far.tunnels.join(super::chain::junction(MIDDLE, NEAR, other, PROVIDER));
-    chain.consumer.requests(1);
-    assert_eq!(chain.consumer.refusal(1).await.code(), Code::Unavailable);
+    chain.borrower.requests(1);
+    assert_eq!(chain.borrower.refusal(1).await.code(), Code::Unavailable);
     assert!(chain.provider.has_heard_nothing());
 }

@@ -69,7 +69,7 @@ async fn throw(past: ValidUpTo, garbage: Vec<u8>) {
     provider.tunnels.install(route(Side::Provider));
     provider.accepted.close();
     let (mut local, remote) = duplex(PIPE);
-    let serving = serve::serve(&provider.tunnels.0, CONSUMER, Default::default(), Box::new(remote));
+    let serving = serve::serve(&provider.tunnels.0, BORROWER, Default::default(), Box::new(remote));
     let throwing = async {
         let _ = send(&mut local, past, &garbage).await;
         local.read_to_end(&mut Vec::new()).await

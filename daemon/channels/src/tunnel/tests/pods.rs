@@ -1,4 +1,4 @@
-//! A customer's view into its pods: their states, and calls to their containers.
+//! A borrower's view into its pods: their states, and calls to their containers.
 
 use std::collections::BTreeSet;
 
@@ -20,11 +20,11 @@ fn exec() -> PodRequest {
 }
 
 #[tokio::test]
-async fn customer_follows_the_states_of_its_pods() {
-    let (consumer, provider) = pair();
+async fn borrower_follows_the_states_of_its_pods() {
+    let (borrower, provider) = pair();
     let names = watch::Sender::new(BTreeSet::new());
     let (reports, mut received) = mpsc::channel(8);
-    let tunnels = consumer.tunnels.clone();
+    let tunnels = borrower.tunnels.clone();
     let following = tokio::spawn({
         let names = names.subscribe();
         async move { tunnels.follow_pods(CONTRACT, names, reports).await }
@@ -34,14 +34,14 @@ async fn customer_follows_the_states_of_its_pods() {
     assert_eq!(soon(received.recv()).await, Some(("web".to_owned(), report(0))));
     provider.fake.report.send_replace(report(1));
     assert_eq!(soon(received.recv()).await, Some(("web".to_owned(), report(1))));
-    consumer.tunnels.remove(CONTRACT);
+    borrower.tunnels.remove(CONTRACT);
     assert!(soon(following).await.unwrap().is_err());
 }
 
 #[tokio::test]
 async fn bytes_of_a_call_pass_unchanged_in_both_directions() {
-    let (consumer, mut provider) = pair();
-    let (answer, mut client) = soon(consumer.tunnels.call_pod(CONTRACT, "web", &exec())).await.unwrap();
+    let (borrower, mut provider) = pair();
+    let (answer, mut client) = soon(borrower.tunnels.call_pod(CONTRACT, "web", &exec())).await.unwrap();
     assert_eq!(answer.status, 101);
     let mut pod = provider.accepts().await;
     client.write_all(b"\0input").await.unwrap();
@@ -56,11 +56,11 @@ async fn bytes_of_a_call_pass_unchanged_in_both_directions() {
 
 #[tokio::test]
 async fn calls_reach_only_pods_of_the_same_contract() {
-    let (consumer, provider) = pair();
-    let refusal = soon(consumer.tunnels.call_pod(CONTRACT, "other", &exec())).await.err().unwrap();
+    let (borrower, provider) = pair();
+    let refusal = soon(borrower.tunnels.call_pod(CONTRACT, "other", &exec())).await.err().unwrap();
     assert!(refusal.text().contains("allocation/other"), "{refusal}");
-    let refusal = soon(consumer.tunnels.call_pod(ContractId([8; 16]), "web", &exec())).await.err().unwrap();
+    let refusal = soon(borrower.tunnels.call_pod(ContractId([8; 16]), "web", &exec())).await.err().unwrap();
     assert_eq!(refusal.code(), Code::Closed);
-    // The provider can't call into the customer's node.
+    // The provider can't call into the borrower's node.
     assert!(soon(provider.tunnels.call_pod(CONTRACT, "web", &exec())).await.is_err());
 }

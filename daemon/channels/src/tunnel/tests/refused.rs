@@ -29,17 +29,17 @@ async fn a_stream_of_another_peer_is_closed() {
     let onward = Tap::listening();
     let back = Tap::listening();
     chain.near.is_tapped(FAR, &onward);
-    chain.near.is_tapped(CONSUMER, &back);
+    chain.near.is_tapped(BORROWER, &back);
     let end = &chain.near;
     for (peer, contract) in [
         (STRANGER, CONTRACT),
         (STRANGER, MIDDLE),
-        (CONSUMER, MIDDLE),
+        (BORROWER, MIDDLE),
         (FAR, CONTRACT),
         (NEAR, CONTRACT),
         (PROVIDER, MIDDLE),
-        (CONSUMER, ContractId([99; 16])),
-        (CONSUMER, ContractId([0; 16])),
+        (BORROWER, ContractId([99; 16])),
+        (BORROWER, ContractId([0; 16])),
     ] {
         assert!(is_closed(open_raw(end, peer, &secure::header(&contract)).await).await, "{peer} {contract}");
     }
@@ -49,23 +49,23 @@ async fn a_stream_of_another_peer_is_closed() {
     let mut later = header;
     later[5] += 2;
     for garbage in [&strange[..], &later, b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", &[0; 100], &[0xff; 100]] {
-        assert!(is_closed(open_raw(end, CONSUMER, garbage).await).await);
+        assert!(is_closed(open_raw(end, BORROWER, garbage).await).await);
     }
-    let mut short = open_raw(end, CONSUMER, &header[..21]).await;
+    let mut short = open_raw(end, BORROWER, &header[..21]).await;
     short.shutdown().await.unwrap();
     assert!(is_closed(short).await);
     assert!(onward.passed(true).is_empty(), "nothing must be forwarded");
     assert!(back.passed(true).is_empty());
     assert!(chain.near.has_heard_nothing());
-    chain.consumer.requests(1);
-    assert_eq!(chain.consumer.answer(1).await, Ok(done()));
+    chain.borrower.requests(1);
+    assert_eq!(chain.borrower.answer(1).await, Ok(done()));
 }
 
 #[tokio::test]
 async fn data_after_the_header_is_checked_by_the_remote_end() {
     let mut chain = Chain::new();
     let garbage = [&secure::header(&CONTRACT)[..], &[7; 1000]].concat();
-    assert!(is_closed(open_raw(&chain.near, CONSUMER, &garbage).await).await);
+    assert!(is_closed(open_raw(&chain.near, BORROWER, &garbage).await).await);
     assert_eq!(chain.near.metered(0).await.streams, 0);
     assert!(chain.provider.has_heard_nothing());
 }
@@ -92,19 +92,19 @@ async fn a_flood_of_streams_does_not_affect_other_contracts() {
     // The relay can't tell spare streams apart.
     let most = INBOUND + 2 * STANDBY;
     for _ in 0..most {
-        flood.push(open_raw(&chain.near, CONSUMER, &secure::header(&CONTRACT)).await);
+        flood.push(open_raw(&chain.near, BORROWER, &secure::header(&CONTRACT)).await);
     }
     while chain.near.sum.streams < 3 + most as u32 {
         chain.near.metered_once().await;
     }
-    for (peer, contract) in [(CONSUMER, CONTRACT), (FAR, MIDDLE)] {
+    for (peer, contract) in [(BORROWER, CONTRACT), (FAR, MIDDLE)] {
         assert!(
             is_closed(open_raw(&chain.near, peer, &secure::header(&contract)).await).await,
             "the limit must cover both directions"
         );
     }
-    chain.consumer.requests(1);
-    assert_eq!(chain.consumer.refusal(1).await.code(), Code::Unavailable);
+    chain.borrower.requests(1);
+    assert_eq!(chain.borrower.refusal(1).await.code(), Code::Unavailable);
     stranger.requests(2);
     assert_eq!(stranger.answer(2).await, Ok(done()));
     let (mut user, mut workload) = connections.remove(0);
@@ -116,8 +116,8 @@ async fn a_flood_of_streams_does_not_affect_other_contracts() {
     while chain.near.sum.streams > 3 {
         chain.near.metered_once().await;
     }
-    chain.consumer.requests(3);
-    assert_eq!(chain.consumer.answer(3).await, Ok(done()));
+    chain.borrower.requests(3);
+    assert_eq!(chain.borrower.answer(3).await, Ok(done()));
 }
 
 impl End {
@@ -137,8 +137,8 @@ async fn a_closed_relay_forwards_nothing() {
     chain.near.tunnels.close();
     assert!(soon(user.read(&mut [0])).await.is_err());
     assert_eq!(soon(workload.read(&mut [0])).await.unwrap(), 0);
-    chain.consumer.requests(1);
-    assert_eq!(chain.consumer.refusal(1).await.code(), Code::Unavailable);
+    chain.borrower.requests(1);
+    assert_eq!(chain.borrower.refusal(1).await.code(), Code::Unavailable);
     soon(async {
         chain.near.tunnels.0.tasks.close();
         chain.near.tunnels.0.tasks.wait().await;

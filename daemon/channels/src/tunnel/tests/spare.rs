@@ -20,31 +20,31 @@ async fn has_spare_after(pause: Duration, end: &mut End) -> bool {
 #[tokio::test(start_paused = true)]
 async fn spare_stream_serves_the_first_request_until_it_expires() {
     for (pause, is_there) in [(MOMENT, true), (SPARE_LIFETIME, true), (SPARE_LIFETIME * 2, false)] {
-        let (mut consumer, _provider) = pair_with_spares();
-        consumer.tunnels.expect_request(&CONTRACT);
-        assert_eq!(has_spare_after(pause, &mut consumer).await, is_there, "{pause:?}");
+        let (mut borrower, _provider) = pair_with_spares();
+        borrower.tunnels.expect_request(&CONTRACT);
+        assert_eq!(has_spare_after(pause, &mut borrower).await, is_there, "{pause:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_a_distant_end_gets_further_spare_streams() {
     for is_far in [false, true] {
-        let (mut consumer, _provider) = pair_with_spares();
-        consumer.tunnels.0.routers.of(&CONTRACT).unwrap().is_far.store(is_far, Ordering::Relaxed);
-        consumer.requests(1);
-        assert_eq!(consumer.answer(1).await, Ok(done()));
-        consumer.tunnels.expect_request(&CONTRACT);
-        assert_eq!(has_spare_after(MOMENT, &mut consumer).await, is_far);
+        let (mut borrower, _provider) = pair_with_spares();
+        borrower.tunnels.0.routers.of(&CONTRACT).unwrap().is_far.store(is_far, Ordering::Relaxed);
+        borrower.requests(1);
+        assert_eq!(borrower.answer(1).await, Ok(done()));
+        borrower.tunnels.expect_request(&CONTRACT);
+        assert_eq!(has_spare_after(MOMENT, &mut borrower).await, is_far);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn spare_stream_is_not_counted_and_its_refusal_fails_no_request() {
-    let (mut consumer, provider) = pair_with_spares();
+    let (mut borrower, provider) = pair_with_spares();
     provider.tunnels.0.routers.of(&CONTRACT).unwrap().standby.close();
-    consumer.tunnels.expect_request(&CONTRACT);
-    tokio::time::timeout(Timeouts::default().opening / 3, consumer.metered(0)).await.unwrap();
+    borrower.tunnels.expect_request(&CONTRACT);
+    tokio::time::timeout(Timeouts::default().opening / 3, borrower.metered(0)).await.unwrap();
     tokio::time::sleep(Timeouts::default().opening).await;
-    consumer.requests(1);
-    assert_eq!(consumer.answer(1).await, Ok(done()));
+    borrower.requests(1);
+    assert_eq!(borrower.answer(1).await, Ok(done()));
 }

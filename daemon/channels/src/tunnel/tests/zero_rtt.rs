@@ -41,53 +41,53 @@ async fn is_answered(end: &End, from: NodeId, hello: &[u8]) -> bool {
 }
 
 /// Starts a spare stream whose handshake never ends.
-async fn hold_spare_stream(consumer: &End) {
-    consumer.fake.dial_hangs.store(true, Ordering::Relaxed);
-    consumer.tunnels.expect_request(&CONTRACT);
+async fn hold_spare_stream(borrower: &End) {
+    borrower.fake.dial_hangs.store(true, Ordering::Relaxed);
+    borrower.tunnels.expect_request(&CONTRACT);
     tokio::task::yield_now().await;
-    consumer.fake.dial_hangs.store(false, Ordering::Relaxed);
+    borrower.fake.dial_hangs.store(false, Ordering::Relaxed);
 }
 
 #[tokio::test(start_paused = true)]
 async fn distant_ends_wait_for_no_handshake_before_the_peering_and_the_first_status() {
-    let Chain { mut consumer, near: _near, far: _far, mut provider } = Chain::at(QUICK);
-    hold_spare_stream(&consumer).await;
-    exchange(&mut consumer, &mut provider, peering()).await;
+    let Chain { mut borrower, near: _near, far: _far, mut provider } = Chain::at(QUICK);
+    hold_spare_stream(&borrower).await;
+    exchange(&mut borrower, &mut provider, peering()).await;
     assert!(has_served(&provider));
-    assert!(!has_served(&consumer));
+    assert!(!has_served(&borrower));
     for _ in 0..2 {
-        exchange(&mut provider, &mut consumer, running()).await;
+        exchange(&mut provider, &mut borrower, running()).await;
     }
-    assert!(has_served(&consumer));
+    assert!(has_served(&borrower));
 }
 
 #[tokio::test(start_paused = true)]
 async fn near_ends_use_ordinary_streams() {
-    let (mut consumer, mut provider) = pair();
-    consumer.tunnels.expect_request(&CONTRACT);
-    exchange(&mut consumer, &mut provider, peering()).await;
-    exchange(&mut provider, &mut consumer, running()).await;
+    let (mut borrower, mut provider) = pair();
+    borrower.tunnels.expect_request(&CONTRACT);
+    exchange(&mut borrower, &mut provider, peering()).await;
+    exchange(&mut provider, &mut borrower, running()).await;
     assert!(!has_served(&provider));
-    assert!(!has_served(&consumer));
+    assert!(!has_served(&borrower));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_request_takes_an_ordinary_stream_if_a_relay_closes_its_own() {
-    let Chain { mut consumer, near: _near, far, mut provider } = Chain::at(QUICK);
-    hold_spare_stream(&consumer).await;
-    exchange(&mut consumer, &mut provider, peering()).await;
+    let Chain { mut borrower, near: _near, far, mut provider } = Chain::at(QUICK);
+    hold_spare_stream(&borrower).await;
+    exchange(&mut borrower, &mut provider, peering()).await;
     let is_zero_rtt = |part: &[u8]| part[..6] == Kind::ZeroRtt.header(&CONTRACT)[..6];
     let closing = Tap::new(move |at, part| vec![if at.part == 0 && is_zero_rtt(&part) { Vec::new() } else { part }]);
     provider.is_tapped(FAR, &closing);
-    exchange(&mut provider, &mut consumer, running()).await;
+    exchange(&mut provider, &mut borrower, running()).await;
     assert!(is_zero_rtt(&closing.passed(true)));
-    assert!(!has_served(&consumer));
+    assert!(!has_served(&borrower));
     drop(far);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_agent_hears_of_no_replayed_handshake_and_of_no_other_request_in_one() {
-    let (_consumer, mut provider) = pair();
+    let (_borrower, mut provider) = pair();
     let hello = |secret: [u8; 32], request: &FabricRequestMessage| {
         let keys = Keys { secret: secret.into(), remote: public(&SECRETS[1]) };
         let sealed = seal(&mut keys.handshake(Kind::ZeroRtt, &[], true).unwrap(), request).unwrap();
@@ -96,24 +96,24 @@ async fn the_agent_hears_of_no_replayed_handshake_and_of_no_other_request_in_one
     let liqo = "alpha".to_owned().try_into().ok();
     let for_liqo = message(FabricRequest::ResourceRequest(ResourceRequest { contract: CONTRACT, liqo }));
     for other in [message(FabricRequest::Close), for_liqo, running()] {
-        assert!(!is_answered(&provider, CONSUMER, &hello(SECRETS[0], &other)).await);
+        assert!(!is_answered(&provider, BORROWER, &hello(SECRETS[0], &other)).await);
     }
-    assert!(!is_answered(&provider, CONSUMER, &hello([13; 32], &peering())).await, "a stranger has no key");
+    assert!(!is_answered(&provider, BORROWER, &hello([13; 32], &peering())).await, "a stranger has no key");
     assert!(provider.has_heard_nothing());
     let first = hello(SECRETS[0], &peering());
-    assert!(is_answered(&provider, CONSUMER, &first).await);
+    assert!(is_answered(&provider, BORROWER, &first).await);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert!(!is_answered(&provider, CONSUMER, &first).await);
+    assert!(!is_answered(&provider, BORROWER, &first).await);
     assert!(provider.has_heard_nothing());
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_a_running_status_of_the_current_peering_is_served() {
     let peered = async || {
-        let (mut consumer, mut provider) = pair();
-        hold_spare_stream(&consumer).await;
-        exchange(&mut consumer, &mut provider, peering()).await;
-        (consumer, provider)
+        let (mut borrower, mut provider) = pair();
+        hold_spare_stream(&borrower).await;
+        exchange(&mut borrower, &mut provider, peering()).await;
+        (borrower, provider)
     };
     let hello = |provider: &End, request: &FabricRequestMessage| {
         let router = provider.tunnels.0.routers.of(&CONTRACT).unwrap();
@@ -122,9 +122,9 @@ async fn only_a_running_status_of_the_current_peering_is_served() {
     };
     let recorded = hello(&peered().await.1, &running());
     assert!(!is_answered(&pair().0, PROVIDER, &recorded).await, "the consumer has restarted");
-    let (consumer, provider) = peered().await;
-    assert!(!is_answered(&consumer, PROVIDER, &recorded).await, "both have restarted");
+    let (borrower, provider) = peered().await;
+    assert!(!is_answered(&borrower, PROVIDER, &recorded).await, "both have restarted");
     let ended = message(status(Status::Stopped));
-    assert!(!is_answered(&consumer, PROVIDER, &hello(&provider, &ended)).await);
-    assert!(is_answered(&consumer, PROVIDER, &hello(&provider, &running())).await);
+    assert!(!is_answered(&borrower, PROVIDER, &hello(&provider, &ended)).await);
+    assert!(is_answered(&borrower, PROVIDER, &hello(&provider, &running())).await);
 }

@@ -36,7 +36,7 @@ enum Kind {
     /// It always needs a decision.
     Secret,
     /// With its target, and the target's path in the project.
-    Link(&'static str, &'static str),
+    Symlink(&'static str, &'static str),
 }
 
 const FILES: [(&str, Kind); 19] = [
@@ -54,11 +54,11 @@ const FILES: [(&str, Kind); 19] = [
     (".config/tool", Kind::Hidden),
     ("results/.state", Kind::Hidden),
     (".env", Kind::Secret),
-    ("data/up", Kind::Link("../notes.txt", "notes.txt")),
-    ("chosen", Kind::Link(".settings", ".settings")),
-    ("results/best", Kind::Link("scores.csv", "results/scores.csv")),
-    ("results/latest", Kind::Link("../../outside/file", "../outside/file")),
-    ("results/shared", Kind::Link("../../outside", "../outside")),
+    ("data/up", Kind::Symlink("../notes.txt", "notes.txt")),
+    ("chosen", Kind::Symlink(".settings", ".settings")),
+    ("results/best", Kind::Symlink("scores.csv", "results/scores.csv")),
+    ("results/latest", Kind::Symlink("../../outside/file", "../outside/file")),
+    ("results/shared", Kind::Symlink("../../outside", "../outside")),
 ];
 /// The names that programs use, besides those of files that can travel.
 const NAMES: [&str; 7] =
@@ -119,7 +119,7 @@ fn fill(project: &Path, follow_links: bool, random: &mut StdRng) -> Option<BTree
         }
         let path = project.join(name);
         write(&path, &format!("the user's <{name}>{}", ["\n", ""].choose(random).unwrap()));
-        if let Kind::Link(target, _) = kind {
+        if let Kind::Symlink(target, _) = kind {
             fs::remove_file(&path).and_then(|()| symlink(target, &path)).unwrap();
         }
         let is_tracked = random.random_bool(0.6);
@@ -128,8 +128,8 @@ fn fill(project: &Path, follow_links: bool, random: &mut StdRng) -> Option<BTree
         }
         let lines: &[_] = match kind {
             Kind::Travels | Kind::Stays => &[None, None, None, None, Some(false), Some(true)],
-            Kind::Link(_, target) if target.starts_with("..") => &[None, Some(false), Some(false), Some(false)],
-            Kind::Hidden | Kind::Link(..) => &[None, None, Some(false), Some(true)],
+            Kind::Symlink(_, target) if target.starts_with("..") => &[None, Some(false), Some(false), Some(false)],
+            Kind::Hidden | Kind::Symlink(..) => &[None, None, Some(false), Some(true)],
             Kind::Secret => &[None, Some(false), Some(false), Some(true), Some(true)],
         };
         let line = *lines.choose(random).unwrap();
@@ -145,7 +145,7 @@ fn fill(project: &Path, follow_links: bool, random: &mut StdRng) -> Option<BTree
             Kind::Travels | Kind::Stays => false,
             Kind::Hidden => line.is_none() && !is_tracked,
             Kind::Secret => line.is_none(),
-            Kind::Link(_, target) => !follow_links && path.exists() && !sent.contains(target),
+            Kind::Symlink(_, target) => !follow_links && path.exists() && !sent.contains(target),
         };
         sent.insert(name);
     }
@@ -220,7 +220,7 @@ fn check(seed: u64) -> bool {
 
     // The user keeps working meanwhile.
     for (name, kind) in FILES {
-        if !matches!(kind, Kind::Link(..)) && random.random_ratio(1, 6) {
+        if !matches!(kind, Kind::Symlink(..)) && random.random_ratio(1, 6) {
             write(&project.join(name), &format!("the user's edit of <{name}>\n"));
         }
     }

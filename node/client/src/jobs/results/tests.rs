@@ -204,8 +204,8 @@ fn contents(folder: &Path) -> Vec<String> {
     let walk = ignore::WalkBuilder::new(folder).standard_filters(false).sort_by_file_name(Ord::cmp).build();
     let describe = |path: PathBuf| {
         let name = path.strip_prefix(folder).unwrap().to_str().unwrap().replace(&untrusted, "!");
-        let link = path.read_link().ok().map(|target| format!("{name}>{}", target.display()));
-        link.or_else(|| Some(format!("{name}={}", fs::read_to_string(&path).ok()?)))
+        let symlink = path.read_link().ok().map(|target| format!("{name}>{}", target.display()));
+        symlink.or_else(|| Some(format!("{name}={}", fs::read_to_string(&path).ok()?)))
     };
     walk.filter_map(|entry| describe(entry.unwrap().into_path())).collect()
 }

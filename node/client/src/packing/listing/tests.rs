@@ -13,7 +13,7 @@ struct Project {
 }
 
 impl Project {
-    /// Creates files, and links that are written as `LINK>TARGET`.
+    /// Creates files, and links that are written as `SYMLINK>TARGET`.
     fn new(entries: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let project = Self { root: folder.path().canonicalize().unwrap().join("project"), _folder: folder };
@@ -48,7 +48,7 @@ impl Project {
             walk.add_source(&Source::new(self.root.join(folder).canonicalize()?, PathBuf::new()))?;
             walk.finish()
         });
-        let name = |file: &File| format!("{}{}", file.name.display(), if file.is_link() { "@" } else { "" });
+        let name = |file: &File| format!("{}{}", file.name.display(), if file.is_symlink() { "@" } else { "" });
         match listed {
             Ok(Listing { files, .. }) => {
                 Vec::from_iter(files.iter().filter(|file| !file.is_folder).map(name)).join(" ")

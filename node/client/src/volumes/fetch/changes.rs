@@ -20,7 +20,7 @@ use archive::{Details, Entry, Kind};
 use compose::SINGLE_FILE;
 use daemon::layout::{EARLIER, Place, Scope, is_trusted};
 use kernel::Digest;
-use pod_files::merge::{Fetched, RECORD, Record, digest_of_link, digest_of_record, is_reserved};
+use pod_files::merge::{Fetched, RECORD, Record, digest_of_record, digest_of_symlink, is_reserved};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -77,7 +77,7 @@ impl Contents {
                     contents.modes.extend(mode.map(|mode| (path.clone(), mode)));
                     Some(Digest::of_content(content)?)
                 }
-                Kind::Symlink(target) => Some(digest_of_link(&target)),
+                Kind::Symlink(target) => Some(digest_of_symlink(&target)),
                 Kind::HardLink(first) => {
                     contents.aliases.entry(first.clone()).or_default().push(path.clone());
                     let mode = contents.modes.get(&first).copied();
@@ -297,7 +297,7 @@ impl Home {
     fn replaced(&self, name: &Path, base: &Versions, known: &Known) -> Option<Digest> {
         let base = base.get(name).copied();
         match fs::read_link(self.local(name)) {
-            Ok(target) if base == Some(digest_of_link(&target)) => Some(Digest::of(target.as_os_str().as_bytes())),
+            Ok(target) if base == Some(digest_of_symlink(&target)) => Some(Digest::of(target.as_os_str().as_bytes())),
             _ if self.is_trusted(name) => known.written(name).or(base).or(Some(Digest([0; 32]))),
             _ => base,
         }
@@ -333,7 +333,7 @@ impl Home {
     fn version(&self, name: &Path) -> Option<Digest> {
         let path = self.local(name);
         match fs::read_link(&path) {
-            Ok(target) => Some(digest_of_link(&target)),
+            Ok(target) => Some(digest_of_symlink(&target)),
             Err(_) if path.is_file() => Digest::of_content(File::open(path).ok()?).ok(),
             Err(_) => None,
         }

@@ -34,7 +34,7 @@ pub(super) async fn joined(
 ) -> anyhow::Result<()> {
     let id = id.to_string();
     let loan = if lends { Some(Box::pin(lend::to_joined_pool(global, node, id.clone())).await?) } else { None };
-    let (pool, lenders) = settled(&node.client()?, &id).await?;
+    let (pool, providers) = settled(&node.client()?, &id).await?;
     if global.json() {
         return terminal::print_json(&json!({ "lender": founder, "offers": [], "pool": pool, "loan": loan }));
     }
@@ -47,9 +47,9 @@ pub(super) async fn joined(
              there to see the pending vote",
         );
     }
-    let borrows = match &lenders[..] {
+    let borrows = match &providers[..] {
         [] => "nothing yet, since no other member is lending a machine".to_owned(),
-        _ => format!("from {}, whose operators can read the data of your workloads", lenders.join(", ").cell()),
+        _ => format!("from {}, whose operators can read the data of your workloads", providers.join(", ").cell()),
     };
     terminal::print_line(&fact("pool", &pool::describe(&pool, false)))?;
     terminal::print_line(&fact("borrows", &borrows))?;
@@ -69,10 +69,10 @@ async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>
     let waiting = wait::until_true(async || partners_in(client, id).await.map(is_settled));
     let _ = timeout(MEMBERS_TIMEOUT, waiting).await;
     let (pool, partners) = partners_in(client, id).await?;
-    let lenders = partners.into_iter().filter(|partner| partner.dealings.their_zones.is_some_and(|zones| zones > 0));
-    let mut lenders: Vec<String> = lenders.map(|lender| lender.name).collect();
-    lenders.sort();
-    Ok((pool, lenders))
+    let providers = partners.into_iter().filter(|partner| partner.dealings.their_zones.is_some_and(|zones| zones > 0));
+    let mut providers: Vec<String> = providers.map(|provider| provider.name).collect();
+    providers.sort();
+    Ok((pool, providers))
 }
 
 async fn partners_in(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<Partner>)> {

@@ -1,4 +1,4 @@
-//! Keeps a new limit from having effects that the lender doesn't notice.
+//! Keeps a new limit from having effects that the provider doesn't notice.
 
 use std::io::{self, IsTerminal as _};
 

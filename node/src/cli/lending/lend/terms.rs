@@ -1,4 +1,4 @@
-//! Describes a loan to its lender: the amounts, the borrower, and the permissions of the borrower's workloads.
+//! Describes a loan to its provider: the amounts, the borrower, and the permissions of the borrower's workloads.
 
 use daemon::{
     api::schema::{ClusterStatus, Flavour, LendingStatus, Lent, Limits, Loan, Rate, Status},

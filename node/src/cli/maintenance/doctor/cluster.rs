@@ -63,7 +63,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     }
 }
 
-/// Checks the GPUs and the classes that customers' pods get.
+/// Checks the GPUs and the classes that borrowers' pods get.
 async fn offered(cluster: &ClusterAccess, config: &Config) -> Vec<Check> {
     let late = |what| format!("the cluster did not list its {what} within {} s", TIMEOUT.as_secs());
     let survey = tokio::time::timeout(TIMEOUT, cluster.gpus()).await.unwrap_or_else(|_| Err(late("GPUs")));

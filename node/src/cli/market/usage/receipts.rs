@@ -131,8 +131,8 @@ pub(super) fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
             moment(signed_at(receipt))
         ))?;
         for Direction { name, agreed, counted: [first, second], differs } in directions(receipt)? {
-            let (lender, borrower) = if name == "lent" { (&one, &other) } else { (&other, &one) };
-            terminal::print_line(&format!("  {lender} lent {borrower} {}", summary(agreed)))?;
+            let (provider, borrower) = if name == "lent" { (&one, &other) } else { (&other, &one) };
+            terminal::print_line(&format!("  {provider} lent {borrower} {}", summary(agreed)))?;
             if differs {
                 terminal::print_line(&format!(
                     "  {one} recorded {}, but {other} recorded {}",

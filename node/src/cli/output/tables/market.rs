@@ -136,7 +136,7 @@ pub(crate) const ROUTERS: Table<Router> = Table {
     empty: EmptyTable { text: "there are no virtual routers", ..NOTHING },
     columns: &[
         ("CONTRACT", |router| router.contract.cell()),
-        ("TOWARDS CONSUMER", |router| short_node_id(&router.towards_consumer)),
+        ("TOWARDS CONSUMER", |router| short_node_id(&router.towards_borrower)),
         ("TOWARDS PROVIDER", |router| short_node_id(&router.towards_provider)),
         ("STREAMS", |router| match router.max_streams {
             Some(most) => format!("{} of {most}", router.streams),
@@ -175,7 +175,7 @@ fn kind(flavour: &Flavour) -> String {
 fn kept_data(kept: &KeptAllocation) -> String {
     let size = kept.bytes.map_or_else(|| "data ".to_owned(), |bytes| format!("{} ", size(bytes)));
     let unnamed = if kept.unknown { "an unknown owner" } else { "this node" };
-    let customer = kept.customer.map_or_else(|| unnamed.to_owned(), |node| short_node_id(&node));
+    let borrower = kept.borrower.map_or_else(|| unnamed.to_owned(), |node| short_node_id(&node));
     let left = Span::secs(kept.left_s).rounded();
     let time = match kept {
         KeptAllocation { unknown: true, .. } => "never expires".to_owned(),
@@ -183,5 +183,5 @@ fn kept_data(kept: &KeptAllocation) -> String {
         KeptAllocation { becomes_overdue: true, .. } => format!("{left} left, then overdue"),
         KeptAllocation { .. } => format!("{left} left"),
     };
-    format!("{size}of {} for {customer}, {time}", kept.workloads.cell())
+    format!("{size}of {} for {borrower}, {time}", kept.workloads.cell())
 }

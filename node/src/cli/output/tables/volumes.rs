@@ -39,7 +39,7 @@ pub(crate) const HOSTED_VOLUMES: Table<HostedVolume> = Table {
     empty: EmptyTable { text: "this node stores no volumes", remedy: None, kept: EntriesAt::Everywhere },
     columns: &[
         ("ID", |volume| volume.allocation.cell()),
-        ("CUSTOMER", |volume| volume.customer.cell()),
+        ("CUSTOMER", |volume| volume.borrower.cell()),
         ("WORKLOAD", |volume| volume.workload.cell()),
         ("VOLUME", |volume| volume.name.cell()),
         ("STATE", |volume| volume.state.cell()),

@@ -17,7 +17,7 @@ pub(super) fn unit(script: &Script) -> String {
 
 /// Looks at the files, since a session of `su` can't reach systemd.
 pub(super) fn is_enabled(unit: &str) -> bool {
-    link(unit).exists()
+    symlink(unit).exists()
 }
 
 pub(super) fn add(script: &Script) -> anyhow::Result<()> {
@@ -29,7 +29,7 @@ pub(super) fn add(script: &Script) -> anyhow::Result<()> {
 pub(super) fn remove(script: &Script) -> anyhow::Result<()> {
     let unit = unit(script);
     if folder().join(&unit).exists() {
-        delete(&link(&unit))?;
+        delete(&symlink(&unit))?;
         delete(&folder().join(&unit))?;
         user_services(&["daemon-reload"]);
     }
@@ -63,7 +63,7 @@ fn folder() -> PathBuf {
     env::home_dir().unwrap_or_default().join(".config/systemd/user")
 }
 
-fn link(unit: &str) -> PathBuf {
+fn symlink(unit: &str) -> PathBuf {
     folder().join("default.target.wants").join(unit)
 }
 

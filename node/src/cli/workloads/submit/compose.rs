@@ -232,12 +232,12 @@ impl Machine for Local<'_> {
         let member = |file: File| {
             let member = if file.is_folder {
                 Member::EmptyFolder
-            } else if file.is_link() {
+            } else if file.is_symlink() {
                 match self.find(&file.path) {
                     Ok(Some(Found { path, kind: Kind::File { size, mode } })) if path.starts_with(folder) => {
                         Member::File { path, size, mode }
                     }
-                    _ => Member::Link,
+                    _ => Member::Symlink,
                 }
             } else {
                 Member::File { path: file.path, size: file.size, mode: file.mode }

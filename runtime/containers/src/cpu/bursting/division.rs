@@ -24,7 +24,7 @@ pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
     let mut quotas: Vec<_> = demands.iter().map(|demand| demand.reserved).collect();
     let sharing: Vec<_> =
         demands.iter().enumerate().filter_map(|(at, demand)| Some((at, demand, demand.spare?))).collect();
-    // If one customer may have the whole machine, the kernel divides it better.
+    // If one borrower may have the whole machine, the kernel divides it better.
     let reserved: u64 = sharing.iter().map(|(_, demand, _)| demand.reserved).sum();
     let has_all = |spare: &SpareCpu| spare.offer.1.min(spare.customer.1).saturating_add(reserved) >= machine;
     if sharing.iter().all(|(.., spare)| *spare == sharing[0].2 && has_all(spare)) {
@@ -32,7 +32,7 @@ pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
         return quotas;
     }
     let mut from_offers = BTreeMap::new();
-    let mut to_customers = BTreeMap::new();
+    let mut to_borrowers = BTreeMap::new();
     for round in ROUNDS {
         let mut open = sharing.clone();
         while let Some(poorest) =
@@ -40,14 +40,14 @@ pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
         {
             let (at, demand, SpareCpu { offer, customer, .. }) = open[poorest];
             let from_offer: &mut u64 = from_offers.entry(offer.0).or_default();
-            let to_customer: &mut u64 = to_customers.entry(customer.0).or_default();
-            let left = offer.1.saturating_sub(*from_offer).min(customer.1.saturating_sub(*to_customer));
+            let to_borrower: &mut u64 = to_borrowers.entry(customer.0).or_default();
+            let left = offer.1.saturating_sub(*from_offer).min(customer.1.saturating_sub(*to_borrower));
             let step = STEP.min(left).min(machine.saturating_sub(quotas[at]));
             if step == 0 || round.is_some_and(|percent| quotas[at] >= demand.used * percent / 100) {
                 open.remove(poorest);
                 continue;
             }
-            for sum in [from_offer, to_customer, &mut quotas[at]] {
+            for sum in [from_offer, to_borrower, &mut quotas[at]] {
                 *sum += step;
             }
         }
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn customers_share_the_offer_by_their_reservations() {
+    fn borrowers_share_the_offer_by_their_reservations() {
         let large = Demand { reserved: 750, ..container(2, u64::MAX, 5000) };
         let priced = Demand { spare: None, ..large };
         assert_eq!(divide(&[container(1, u64::MAX, 5000), large, priced], 8000), [1250, 3750, 750]);
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_sole_customer_of_the_whole_machine_is_left_to_the_kernel() {
+    fn only_a_sole_borrower_of_the_whole_machine_is_left_to_the_kernel() {
         assert_eq!(divide(&[container(1, 4000, 0); 2], 4500), [4500, 4500]);
         assert_eq!(divide(&[container(1, 4000, 0), container(2, 4000, 0)], 4500), [2250, 2250]);
     }

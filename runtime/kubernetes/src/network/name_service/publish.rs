@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, io, net::IpAddr, sync::Arc};
 
+use driver::connections::{Target, carry, serve};
 use driver::datagrams::Senders;
-use driver::links::{Target, carry, serve};
 use driver::network::Network;
 use k8s_openapi::api::core::v1::{EndpointPort, Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

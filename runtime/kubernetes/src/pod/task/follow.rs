@@ -68,7 +68,7 @@ impl PodTask {
             }
             let is_reclaiming = has_no_room && *self.search.lock() == Search::Reclaiming;
             let mut meaning = match &now {
-                // Room is being made for it, and the customer would count each report as a failure.
+                // Room is being made for it, and the borrower would count each report as a failure.
                 Some(pod) if (is_reclaiming || has_no_room && inherits_room) && !status::has_ended(pod) => {
                     Meaning::Status(Status::Starting)
                 }

@@ -61,7 +61,7 @@ impl PodTask {
         }
     }
 
-    /// Lets set-user-ID programs work where the customer wants that, if the operator allows it.
+    /// Lets set-user-ID programs work where the borrower wants that, if the operator allows it.
     pub(super) fn allow_sudo(&self, pod: &mut PodSpec) {
         let Workload { spec, cluster, data, .. } = &*self.workload;
         if !cluster.allows_sudo {

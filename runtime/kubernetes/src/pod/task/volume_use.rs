@@ -17,7 +17,7 @@ use crate::pod::{Workload, program, status};
 use crate::volumes::layout::{Origin, PlannedVolume};
 use crate::volumes::{first_files, report};
 
-/// How long a claim may wait for its volume before the customer hears of it. Owners try another provider after three such reports.
+/// How long a claim may wait for its volume before the borrower hears of it. Owners try another provider after three such reports.
 const BIND_TIMEOUT: Duration = Duration::from_secs(45);
 /// Pause between two looks at a mounted file. Until the owner knows of a change, a failover would start from the submitted file.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -29,7 +29,7 @@ const REST: u32 = 50;
 const LAST_MEASURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl PodTask {
-    /// Tells the owner about the claims once a container of the customer's image has run. Until then they are empty, and must not
+    /// Tells the owner about the claims once a container of the borrower's image has run. Until then they are empty, and must not
     /// tie the workload to this provider.
     pub(super) async fn report_volumes(&self, volumes: &PodVolumes, pod: &Pod) {
         let Workload { cluster, data, lifecycle, logs, .. } = &*self.workload;

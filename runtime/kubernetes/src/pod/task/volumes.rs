@@ -157,14 +157,14 @@ impl PodTask {
             let is_small = |claim: &&Claim| claim.name == wanted.name && claim.capacity < wanted.size;
             let Some(old) = stored.current.iter().find(is_small) else { continue };
             let has_pod = cluster.api::<Pod>(&key.0).get_opt(&key.1).await.map_err(refusal)?.is_some();
-            // After a restart of this node, the claims of the customer's other pods aren't counted yet.
+            // After a restart of this node, the claims of the borrower's other pods aren't counted yet.
             if has_pod && !layout.is_declared(index) || old.volumes().any(|(_, volume)| volume.is_incomplete) {
                 continue;
             }
             requested = requested.saturating_add(wanted.size);
             cluster.permit_claims(&key.0, requested).await.map_err(refusal)?;
             let warnings = warnings.get_or_insert_default();
-            // The size for an image's volume varies with the customer's other volumes, which is no reason for a copy.
+            // The size for an image's volume varies with the borrower's other volumes, which is no reason for a copy.
             let needs_room =
                 layout.is_declared(index) || old.volumes().any(|(_, volume)| volume.bytes > old.capacity / 2);
             if old.is_bound && cluster.expand(old, wanted.size).await.map_err(refusal)? || !needs_room {

@@ -1,4 +1,4 @@
-//! Stands in for `tar` in a customer's container, with the rights of that container's user.
+//! Stands in for `tar` in a borrower's container, with the rights of that container's user.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
@@ -164,11 +164,11 @@ mod tests {
         let mut archive = Vec::new();
         pack(from.path(), "site".as_ref(), &mut archive).unwrap();
         unpack(&archive[..], to.path()).unwrap();
-        let link = to.path().join("site/link");
-        assert!(link.is_symlink());
+        let symlink_path = to.path().join("site/link");
+        assert!(symlink_path.is_symlink());
         assert!(!to.path().join("site/socket").exists());
-        assert_eq!(fs::read_to_string(&link).unwrap(), "text");
-        assert_eq!(fs::metadata(link).unwrap().permissions().mode() & 0o777, 0o751);
+        assert_eq!(fs::read_to_string(&symlink_path).unwrap(), "text");
+        assert_eq!(fs::metadata(symlink_path).unwrap().permissions().mode() & 0o777, 0o751);
         assert!(unpack(&archive[..archive.len() - 1024], to.path()).is_err());
         assert_eq!(pack(from.path(), "none".as_ref(), io::sink()).unwrap_err().kind(), io::ErrorKind::NotFound);
     }

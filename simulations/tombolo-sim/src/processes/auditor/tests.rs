@@ -68,7 +68,7 @@ fn four(available: u64) -> Flavour {
     .unwrap()
 }
 
-/// Returns the tables of a consumer, a relay, and a provider with four cores, one of which the consumer uses.
+/// Returns the tables of a borrower, a relay, and a provider with four cores, one of which the borrower uses.
 fn chain() -> [Tables; 3] {
     let front = contract("front", "consumer", "relay", Some("back"));
     let back = contract("back", "relay", "provider", None);
@@ -167,7 +167,7 @@ fn a_virtual_node_without_a_far_end_is_found_when_it_stays_so() {
 
 #[test]
 fn a_contract_that_lives_at_one_party_alone_is_found_when_it_stays_so() {
-    let (soon, later) = found(|[consumer, _, _]| consumer.contracts[0].state = ContractState::Lost);
+    let (soon, later) = found(|[borrower, _, _]| borrower.contracts[0].state = ContractState::Lost);
     assert!(soon.is_empty(), "{soon:?}");
     assert_eq!(later, ["invariant 4 at relay"]);
     let (_, later) = found(|[_, relay, provider]| {
@@ -179,7 +179,7 @@ fn a_contract_that_lives_at_one_party_alone_is_found_when_it_stays_so() {
 
 #[test]
 fn another_digest_or_other_terms_at_one_party_are_found_at_once() {
-    let (soon, _) = found(|[consumer, _, _]| consumer.contracts[0].digest = Digest([9; 32]));
+    let (soon, _) = found(|[borrower, _, _]| borrower.contracts[0].digest = Digest([9; 32]));
     assert_eq!(soon, ["invariant 4 at consumer"]);
     let (soon, _) = found(|[_, _, provider]| provider.contracts[0].price.period = "day".into());
     assert_eq!(soon, ["invariant 4 at provider"]);
@@ -263,7 +263,7 @@ fn router() -> Router {
     Router {
         contract: ContractId([1; 16]),
         backed_by: None,
-        towards_consumer: here(),
+        towards_borrower: here(),
         towards_provider: here(),
         streams: 0,
         max_streams: None,

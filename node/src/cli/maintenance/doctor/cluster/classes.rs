@@ -1,4 +1,4 @@
-//! The classes that customers' pods need in some clusters: for their volumes, and for NVIDIA's GPUs.
+//! The classes that borrowers' pods need in some clusters: for their volumes, and for NVIDIA's GPUs.
 
 use daemon::config::Runtime;
 use kubernetes::ClusterAccess;

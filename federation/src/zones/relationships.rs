@@ -1,4 +1,4 @@
-//! Partner links in operation: creates the links, and exchanges statements with partners.
+//! Relationships in operation: creates the relationships, and exchanges statements with partners.
 //!
 //! A statement is repeated until the partner has acknowledged it, either in the response or in a later HELLO.
 
@@ -12,7 +12,7 @@ use rear_proto::{
 use super::{Zones, http_partners::Attempt, introductions::may_be_named};
 use crate::{
     env::{Env, PendingRequest},
-    interconnect::PartnerLink,
+    interconnect::Relationship,
     messages::{Context, Effect},
     partners::Partners,
     quota_use::QuotaTable,
@@ -80,9 +80,12 @@ impl Zones {
 
     /// Returns how often sending the current statement to a partner has failed.
     ///
-    /// Returns `None` if the partner has received the statement, or has no link at this supernode.
+    /// Returns `None` if the partner has received the statement, or has no relationship at this supernode.
     pub fn failed_notifications(&self, partner: &DomainKey) -> Option<u32> {
-        let is_pending = self.interconnect.link(partner).is_some_and(|link| link.pending_statement().is_some());
+        let is_pending = self
+            .interconnect
+            .relationship(partner)
+            .is_some_and(|relationship| relationship.pending_statement().is_some());
         if !is_pending {
             return None;
         }
@@ -96,10 +99,10 @@ impl Zones {
         [failure, connection_failure, invalid_message].into_iter().find_map(Option::as_deref)
     }
 
-    /// Creates the link to a new partner, unless this or another supernode has one already.
+    /// Creates the relationship with a new partner, unless this or another supernode has one already.
     ///
     /// If `registers` is set, also requests access to the partner's zones.
-    pub(crate) fn create_link(
+    pub(crate) fn create_relationship(
         &mut self,
         cx: &mut Context<'_>,
         env: &mut Env,
@@ -114,7 +117,7 @@ impl Zones {
         }
 
         let request = env.new_request_number();
-        if self.interconnect.link(&partner).is_none() {
+        if self.interconnect.relationship(&partner).is_none() {
             let planned = self.interconnect.plan(partner, name, run_number(cx.now));
             if planned.is_err() {
                 return;
@@ -127,12 +130,12 @@ impl Zones {
             // It is not an error if access was requested before.
             let _ = self.interconnect.register(&partner, request);
         }
-        self.link_changed(cx, env, view, partner);
+        self.relationship_changed(cx, env, view, partner);
     }
 
-    /// Handles a changed partner link: stores it, sends the partner a statement, and updates Discovery, waiting
+    /// Handles a changed relationship: stores it, sends the partner a statement, and updates Discovery, waiting
     /// operators and the domain's other supernodes.
-    pub(crate) fn link_changed(
+    pub(crate) fn relationship_changed(
         &mut self,
         cx: &mut Context<'_>,
         env: &mut Env,
@@ -141,15 +144,15 @@ impl Zones {
     ) {
         // First complete this domain's statement with everything that follows automatically from the change.
         self.apply_federation_shares(cx, env, view, &partner);
-        if let Ok(link) = self.interconnect.link_mut(&partner) {
-            link.follow_zones(|| ZoneRequestNumber(env.rng.bytes()));
+        if let Ok(relationship) = self.interconnect.relationship_mut(&partner) {
+            relationship.follow_zones(|| ZoneRequestNumber(env.rng.bytes()));
         }
         let introductions = self.introductions(view, &partner);
-        if let Ok(link) = self.interconnect.link_mut(&partner) {
-            let (decide, is_used) = request_rules(self.me, cx.now, link, &partner, &self.quota_uses);
-            link.set_introductions(introductions);
-            link.answer_requests(decide, is_used);
-            cx.emit(Effect::Keep(record::partner_link(&partner, Some(link))));
+        if let Ok(relationship) = self.interconnect.relationship_mut(&partner) {
+            let (decide, is_used) = request_rules(self.me, cx.now, relationship, &partner, &self.quota_uses);
+            relationship.set_introductions(introductions);
+            relationship.answer_requests(decide, is_used);
+            cx.emit(Effect::Keep(record::relationship(&partner, Some(relationship))));
         }
 
         self.announce_loan(cx, view, &partner);
@@ -160,8 +163,8 @@ impl Zones {
         self.schedule_update(env, view, cx.now, Some(partner));
     }
 
-    /// Cleans up after the link to a former partner was deleted.
-    pub(super) fn link_removed(
+    /// Cleans up after the relationship with a former partner was deleted.
+    pub(super) fn relationship_removed(
         &mut self,
         cx: &mut Context<'_>,
         env: &mut Env,
@@ -172,7 +175,7 @@ impl Zones {
         self.replication.oversized.remove(partner);
         env.timers.cancel(&Timer::Statement(*partner));
         env.timers.cancel(&Timer::Notify(*partner));
-        cx.emit(Effect::Keep(record::partner_link(partner, None)));
+        cx.emit(Effect::Keep(record::relationship(partner, None)));
         self.update_visible_zones(cx, view);
         self.answer_waiting(cx, env);
         self.schedule_update(env, view, cx.now, None);
@@ -187,7 +190,9 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) {
-        let Some(statement) = self.interconnect.link(&partner).and_then(PartnerLink::pending_statement).cloned() else {
+        let Some(statement) =
+            self.interconnect.relationship(&partner).and_then(Relationship::pending_statement).cloned()
+        else {
             return;
         };
         if view.partners.get_live(&partner).is_none() {
@@ -198,7 +203,7 @@ impl Zones {
             return;
         }
 
-        // Only one of the partner's supernodes manages the link to this domain, so each retry goes to the next of them.
+        // Only one of the partner's supernodes manages the relationship with this domain, so each retry goes to the next of them.
         let failures = delivery.failures as usize;
         let connected: Vec<NodeId> =
             view.partners.connected_nodes_of(view.peers, &partner).map(|(node, _)| *node).collect();
@@ -226,8 +231,8 @@ impl Zones {
 
         if matches!(answer, Ok(Response::Noted)) || Bug::BelieveHeard.is_active() {
             self.reset_failures(&partner);
-            if let Ok(link) = self.interconnect.link_mut(&partner) {
-                link.acknowledged(number);
+            if let Ok(relationship) = self.interconnect.relationship_mut(&partner) {
+                relationship.acknowledged(number);
             }
             // The statement may have changed again while this request was pending.
             self.send_statement(cx, env, view, partner);
@@ -253,14 +258,14 @@ impl Zones {
         if Bug::BelieveHeard.is_active() {
             return;
         }
-        let Ok(link) = self.interconnect.link_mut(&partner) else { return };
-        let old_number = link.statement().number;
-        link.handle_receipt(number, run_number(cx.now));
+        let Ok(relationship) = self.interconnect.relationship_mut(&partner) else { return };
+        let old_number = relationship.statement().number;
+        relationship.handle_receipt(number, run_number(cx.now));
         // The number only changes if this domain turns out to have lost state. The new number must then be stored.
-        if link.statement().number == old_number {
+        if relationship.statement().number == old_number {
             self.send_statement(cx, env, view, partner);
         } else {
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
         }
     }
 
@@ -272,8 +277,8 @@ impl Zones {
         view: DomainView<'_>,
         partner: DomainKey,
     ) {
-        let Ok(link) = self.interconnect.link_mut(&partner) else { return };
-        let is_news = link.handle_leave();
+        let Ok(relationship) = self.interconnect.relationship_mut(&partner) else { return };
+        let is_news = relationship.handle_leave();
         if !is_news {
             return;
         }
@@ -284,7 +289,7 @@ impl Zones {
                 cx.emit(Effect::Contract(manager_messages::ToContract::MemberGone { node: *node }));
             }
         }
-        self.link_changed(cx, env, view, partner);
+        self.relationship_changed(cx, env, view, partner);
     }
 
     /// Counts a partner's message, and refuses it if the partner sends too many. Messages are costly, because each is
@@ -296,7 +301,7 @@ impl Zones {
         Err(Refusal::new(Code::Overloaded, text).retry_after(after))
     }
 
-    /// Handles STATEMENT: the partner's shared zones, requests and grants. Returns whether the link has changed.
+    /// Handles STATEMENT: the partner's shared zones, requests and grants. Returns whether the relationship has changed.
     pub(crate) fn handle_statement(
         &mut self,
         cx: &mut Context<'_>,
@@ -308,16 +313,16 @@ impl Zones {
         let now = cx.now;
         let partner = view.partners.foreign().get(&from).ok_or_else(managed_elsewhere)?.domain;
         self.check_message_rate(now, &partner)?;
-        let link = self.interconnect.link_mut(&partner).map_err(|_| managed_elsewhere())?;
+        let relationship = self.interconnect.relationship_mut(&partner).map_err(|_| managed_elsewhere())?;
 
-        let (decide, is_used) = request_rules(self.me, now, link, &partner, &self.quota_uses);
-        let before = link.clone();
-        link.apply_statement(statement, decide, is_used);
-        let has_consent_changed = may_be_named(link) != may_be_named(&before);
-        let has_changed = *link != before;
+        let (decide, is_used) = request_rules(self.me, now, relationship, &partner, &self.quota_uses);
+        let before = relationship.clone();
+        relationship.apply_statement(statement, decide, is_used);
+        let has_consent_changed = may_be_named(relationship) != may_be_named(&before);
+        let has_changed = *relationship != before;
 
         if has_changed {
-            self.link_changed(cx, env, view, partner);
+            self.relationship_changed(cx, env, view, partner);
         }
         // The partner has given or withdrawn its consent to being introduced, which affects the other partners'
         // statements.
@@ -344,9 +349,9 @@ impl Zones {
         } else if key.starts_with(record::ZONE) {
             let ZoneRecord { zone } = decode(table, value)?;
             self.interconnect.restore_zone(zone);
-        } else if let Some(partner) = key.strip_prefix(record::PARTNER_LINK) {
-            let link = decode(table, value)?;
-            self.interconnect.restore_link(DomainKey(record::key32(table, partner)?), link);
+        } else if let Some(partner) = key.strip_prefix(record::RELATIONSHIP) {
+            let relationship = decode(table, value)?;
+            self.interconnect.restore_relationship(DomainKey(record::key32(table, partner)?), relationship);
         } else if let Some(order) = key.strip_prefix(record::QUOTA_USE) {
             let order =
                 order.try_into().map_err(|_| record::damaged(table, "the record's key is not an allocation id"))?;
@@ -357,38 +362,44 @@ impl Zones {
         Ok(())
     }
 
-    /// Resumes the partner links when the node starts.
+    /// Resumes the relationships when the node starts.
     pub(crate) fn resume(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>) {
         if view.own_domain.role() != rear_proto::membership::Role::Supernode {
             return;
         }
 
-        // If no supernode has a link to a partner, the supernode that made the last decision about the partner creates
+        // If no supernode has a relationship with a partner, the supernode that made the last decision about the partner creates
         // it.
-        let mut without_link = Vec::new();
+        let mut without_relationship = Vec::new();
         for (domain, partner) in view.partners.live() {
             let (_, decided_by) = partner.decided;
             if decided_by == self.me
-                && self.interconnect.link(domain).is_none()
+                && self.interconnect.relationship(domain).is_none()
                 && view.replicas.supernode_of(view.own_domain, domain).is_none()
             {
-                without_link.push((*domain, partner.name.clone()));
+                without_relationship.push((*domain, partner.name.clone()));
             }
         }
-        for (domain, name) in without_link {
-            // With `registers` set, the new link also requests access to the partner's zones.
-            self.create_link(cx, env, view, domain, &name, true);
+        for (domain, name) in without_relationship {
+            // With `registers` set, the new relationship also requests access to the partner's zones.
+            self.create_relationship(cx, env, view, domain, &name, true);
         }
 
         self.plan_notifications(env, cx.now);
         self.update_visible_zones(cx, view);
     }
 
-    /// Deletes the link to a former partner, whatever is left in it.
-    pub(crate) fn drop_link(&mut self, cx: &mut Context<'_>, env: &mut Env, view: DomainView<'_>, domain: DomainKey) {
-        if self.interconnect.link(&domain).is_some() {
-            self.interconnect.drop_link(&domain);
-            self.link_removed(cx, env, view, &domain);
+    /// Deletes the relationship with a former partner, whatever is left in it.
+    pub(crate) fn drop_relationship(
+        &mut self,
+        cx: &mut Context<'_>,
+        env: &mut Env,
+        view: DomainView<'_>,
+        domain: DomainKey,
+    ) {
+        if self.interconnect.relationship(&domain).is_some() {
+            self.interconnect.drop_relationship(&domain);
+            self.relationship_removed(cx, env, view, &domain);
         }
     }
 
@@ -399,17 +410,17 @@ impl Zones {
         secret: &[u8; 16],
         domain: &DomainKey,
     ) -> Option<InvitationRecord> {
-        let link = self.interconnect.link(domain)?;
+        let relationship = self.interconnect.relationship(domain)?;
         if self.secret != Some(Digest::of(secret)) {
             return None;
         }
 
         // The invitation counts as used once the domain is a partner.
         let used = if partners.get_live(domain).is_some() { Some(*domain) } else { None };
-        Some(InvitationRecord { name: link.name().to_owned(), expires: Time::MAX, used, grant: Grant::Nothing })
+        Some(InvitationRecord { name: relationship.name().to_owned(), expires: Time::MAX, used, grant: Grant::Nothing })
     }
 
-    pub(crate) fn rename_link(
+    pub(crate) fn rename_relationship(
         &mut self,
         cx: &mut Context<'_>,
         env: &mut Env,
@@ -417,16 +428,16 @@ impl Zones {
         key: DomainKey,
         name: String,
     ) {
-        if let Ok(link) = self.interconnect.link_mut(&key) {
-            link.rename(name);
-            self.link_changed(cx, env, view, key);
+        if let Ok(relationship) = self.interconnect.relationship_mut(&key) {
+            relationship.rename(name);
+            self.relationship_changed(cx, env, view, key);
         }
     }
 }
 
-/// Returns the run number for a partner link that is created now.
+/// Returns the run number for a relationship that is created now.
 ///
-/// The number is the time in seconds, so that it is higher than the run numbers of earlier links.
+/// The number is the time in seconds, so that it is higher than the run numbers of earlier relationships.
 pub(super) fn run_number(Time(millis): Time) -> u32 {
     u32::try_from(millis / 1000).unwrap_or(u32::MAX)
 }
@@ -435,17 +446,17 @@ fn managed_elsewhere() -> Refusal {
     Refusal::new(Code::Unavailable, "another supernode of this domain manages the partnership with your domain")
 }
 
-/// Returns the two functions that `PartnerLink::answer_requests` needs: the grant for a zone that the partner wants,
+/// Returns the two functions that `Relationship::answer_requests` needs: the grant for a zone that the partner wants,
 /// and whether the partner still uses a zone.
 fn request_rules<'a>(
     supernode: NodeId,
     now: Time,
-    link: &PartnerLink,
+    relationship: &Relationship,
     partner: &'a DomainKey,
     quota_uses: &'a QuotaTable,
 ) -> (impl Fn(&ZoneId) -> Result<ZoneGrant, String> + use<>, impl Fn(&ZoneId) -> bool + use<'a>) {
-    // The quotas are copied, because the link is borrowed mutably while it calls the functions.
-    let quotas = link.quotas().clone();
+    // The quotas are copied, because the relationship is borrowed mutably while it calls the functions.
+    let quotas = relationship.quotas().clone();
     let epoch = u64::from(run_number(now));
     let decide = move |zone: &ZoneId| {
         let quota = quotas.get(zone).cloned().unwrap_or_else(Quota::whole);

@@ -1,4 +1,4 @@
-//! The consumer's side of a peering, tested through the manager's inputs and effects.
+//! The borrower's side of a peering, tested through the manager's inputs and effects.
 
 use kernel::{Digest, Manager as _, NodeId, Span, Ticket};
 use manager_messages::{ToOrchestrator, ToVfabric};
@@ -15,9 +15,9 @@ fn reconnected() -> Input {
     Input::Manager(ToVfabric::PeerUp { node: PEER })
 }
 
-/// A consumer whose web server runs at the remote party; the provider's latest version is 1.5.
+/// A borrower whose web server runs at the remote party; the provider's latest version is 1.5.
 fn running() -> ManagerTest {
-    let mut test = ManagerTest::consumer();
+    let mut test = ManagerTest::borrower();
     test.on(deploy(THERE), &["send Deploy web"]).responds_with(
         "Deploy",
         deployed(Status::Running),
@@ -37,7 +37,7 @@ fn status_report(status: Status) -> FabricRequest {
 
 #[test]
 fn one_request_opens_peering() {
-    let mut test = ManagerTest::consumer();
+    let mut test = ManagerTest::borrower();
     test.on(peer(), &["peered in Own(1)"]).quiet_for(Span::secs(3600));
     let peering = test.manager.peerings().next().unwrap();
     assert_eq!((peering.peer, peering.state), (PEER, PeeringState::Open));
@@ -96,7 +96,7 @@ fn a_replica_runs_and_its_port_is_exposed_once() {
 
 #[test]
 fn missing_component_is_sent_and_deploy_retried() {
-    ManagerTest::consumer()
+    ManagerTest::borrower()
         .on(deploy(THERE), &["send Deploy web"])
         .responds("Deploy", FabricResponse::Missing(DIGEST), &["send component 0505"])
         .responds("Ship", FabricResponse::Done, &["send Deploy web"])
@@ -105,12 +105,12 @@ fn missing_component_is_sent_and_deploy_retried() {
 
 #[test]
 fn component_requests_of_provider_are_limited() {
-    ManagerTest::consumer().on(deploy(THERE), &["send Deploy web"]).responds(
+    ManagerTest::borrower().on(deploy(THERE), &["send Deploy web"]).responds(
         "Deploy",
         FabricResponse::Missing(Digest([9; 32])),
         &["status 7 Failed: the provider requested a different component", "last lines 7 0"],
     );
-    let mut test = ManagerTest::consumer();
+    let mut test = ManagerTest::borrower();
     test.effects_of(deploy(THERE));
     for _ in 0..3 {
         test.responds("Deploy", FabricResponse::Missing(DIGEST), &["send component 0505"]);
@@ -126,7 +126,7 @@ fn component_requests_of_provider_are_limited() {
 #[test]
 fn unsendable_component_fails_replica() {
     for (code, text) in [(Code::NotFound, "NotFound"), (Code::TooLarge, "TooLarge")] {
-        let mut test = ManagerTest::consumer();
+        let mut test = ManagerTest::borrower();
         test.effects_of(deploy(THERE));
         test.responds("Deploy", FabricResponse::Missing(DIGEST), &["send component 0505"]);
         let expected = format!("status 7 Failed: cannot send the component to the provider: {text}: no");
@@ -136,7 +136,7 @@ fn unsendable_component_fails_replica() {
 
 #[test]
 fn deploy_is_retried_until_contract_ends() {
-    let mut test = ManagerTest::consumer();
+    let mut test = ManagerTest::borrower();
     test.effects_of(deploy(THERE));
     for _ in 0..20 {
         test.times_out("Deploy", &[]);
@@ -147,7 +147,7 @@ fn deploy_is_retried_until_contract_ends() {
 
 #[test]
 fn temporary_refusal_is_retried_and_permanent_one_fails() {
-    let mut test = ManagerTest::consumer();
+    let mut test = ManagerTest::borrower();
     test.effects_of(deploy(THERE));
     test.refuses("Deploy", Code::Overloaded, &[]);
     assert_eq!(test.next_effects(), ["send Deploy web"]);
@@ -179,7 +179,7 @@ fn reconnected_provider_gets_all_deploys_again() {
 
 #[test]
 fn repeated_not_found_loses_peering() {
-    let mut test = ManagerTest::consumer();
+    let mut test = ManagerTest::borrower();
     test.effects_of(deploy(THERE));
     test.refuses("Deploy", Code::Closed, &[]);
     assert_eq!(test.next_effects(), ["send ResourceRequest"]);
@@ -257,7 +257,7 @@ fn short_relay_outage_loses_nothing() {
 
 #[test]
 fn lost_component_is_resent() {
-    let mut test = ManagerTest::consumer();
+    let mut test = ManagerTest::borrower();
     test.effects_of(deploy(THERE));
     for n in 0..10 {
         test.responds("Deploy", FabricResponse::Missing(DIGEST), &["send component 0505"]);
@@ -375,7 +375,7 @@ fn remote_logs_are_requested_from_provider() {
 }
 
 #[test]
-fn consumer_refuses_provider_requests() {
+fn borrower_refuses_provider_requests() {
     let mut test = running();
     let closed = |ticket| {
         format!(

@@ -1,7 +1,7 @@
-//! Partner links: the statements that two domains have made to each other, and the state that follows from both.
+//! Relationships: the statements that two domains have made to each other, and the state that follows from both.
 //!
 //! A statement's number has two parts: a *run*, and a count of the changes within that run. A partner ignores a
-//! statement that is no newer than the last one it has received, so a link starts a higher run whenever it can't
+//! statement that is no newer than the last one it has received, so a relationship starts a higher run whenever it can't
 //! continue its count, for example after another supernode has taken it over.
 
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ pub enum Phase {
     Registering,
     /// Confirmed by both sides.
     Registered,
-    /// Given up, but the provider has not confirmed that yet, or the consumer still has contracts.
+    /// Given up, but the provider has not confirmed that yet, or the borrower still has contracts.
     Deregistering,
     /// Refused by the other side, with the reason.
     Refused(String),
@@ -54,7 +54,7 @@ impl Phase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// The domain uses zones that the partner shares.
-    Consumer,
+    Borrower,
     /// The domain shares zones with the partner.
     Provider,
 }
@@ -86,9 +86,9 @@ impl std::fmt::Debug for PartnerContact {
     }
 }
 
-/// A partner link: the state between this domain and one partner.
+/// A relationship: the state between this domain and one partner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartnerLink {
+pub struct Relationship {
     /// Local name of the partner.
     pub(super) name: String,
     /// This domain's statement.
@@ -115,8 +115,8 @@ pub struct PartnerLink {
     pub(super) has_ended_loan: bool,
 }
 
-impl PartnerLink {
-    /// Creates an empty link. `run` must be higher each time another supernode takes over the link.
+impl Relationship {
+    /// Creates an empty relationship. `run` must be higher each time another supernode takes over the relationship.
     pub(super) fn new(name: String, run: u32, federator: Option<Federator>) -> Self {
         let ours = Statement { number: Epoch { starts: run, changes: 0 }, federator, ..Statement::default() };
         Self {
@@ -150,17 +150,17 @@ impl PartnerLink {
         &self.name
     }
 
-    /// Returns the link in the form that the domain's other supernodes receive.
+    /// Returns the relationship in the form that the domain's other supernodes receive.
     pub fn replica(&self, partner: DomainKey) -> PartnerLinkState {
         let Self { name, ours, theirs, quotas, web, partial_description, has_ended_loan, .. } = self.clone();
         let web = web.as_ref().map(HttpPartner::state);
         PartnerLinkState { partner, name, ours, theirs, quotas, web, partial_description, has_ended_loan }
     }
 
-    /// Continues the link of another supernode. The statement gets a new run number, and its grants name `supernode`.
-    pub fn from_replica(link: PartnerLinkState, run: u32, supernode: NodeId) -> Self {
+    /// Continues the relationship of another supernode. The statement gets a new run number, and its grants name `supernode`.
+    pub fn from_replica(relationship: PartnerLinkState, run: u32, supernode: NodeId) -> Self {
         let PartnerLinkState { partner: _, name, mut ours, theirs, quotas, web, partial_description, has_ended_loan } =
-            link;
+            relationship;
         let run = run.max(ours.number.starts.saturating_add(1));
         ours.number = Epoch { starts: run, changes: 0 };
         for response in ours.grants.values_mut() {
@@ -195,7 +195,7 @@ impl PartnerLink {
     /// current statement again. If it reports a newer statement than this domain remembers, this domain has lost state.
     /// Its statement then gets a new run number, because the partner would ignore an older number.
     ///
-    /// `run` is the run number that a link would get if it were created now.
+    /// `run` is the run number that a relationship would get if it were created now.
     pub fn handle_receipt(&mut self, number: Option<Epoch>, run: u32) {
         match number {
             Some(number) if number > self.ours.number => {
@@ -297,12 +297,12 @@ impl PartnerLink {
         self.ours.shares.contains_key(zone)
     }
 
-    /// Returns the number of the consumer's request for a zone, or for access if `zone` is `None`.
+    /// Returns the number of the borrower's request for a zone, or for access if `zone` is `None`.
     ///
     /// `role` is the role of this domain.
     pub fn request(&self, role: Role, zone: Option<&ZoneId>) -> Option<ZoneRequestNumber> {
         let statement = match role {
-            Role::Consumer => Some(&self.ours),
+            Role::Borrower => Some(&self.ours),
             Role::Provider => self.theirs.as_ref(),
         };
         match zone {
@@ -448,25 +448,25 @@ impl PartnerLink {
         });
     }
 
-    /// Returns the phase of the consumer's access to the provider's zones. `role` is the role of this domain.
+    /// Returns the phase of the borrower's access to the provider's zones. `role` is the role of this domain.
     pub fn federation(&self, role: Role) -> Phase {
         let theirs = self.partner_statement();
         match role {
-            Role::Consumer => access_phase(self.ours.registers, theirs.and_then(|theirs| theirs.admits)),
+            Role::Borrower => access_phase(self.ours.registers, theirs.and_then(|theirs| theirs.admits)),
             Role::Provider => access_phase(theirs.and_then(|theirs| theirs.registers), self.ours.admits),
         }
     }
 
     /// Returns the phase of a zone's registration.
     ///
-    /// `role` is the role of this domain, so the zone is the partner's for `Consumer`, and this domain's for
+    /// `role` is the role of this domain, so the zone is the partner's for `Borrower`, and this domain's for
     /// `Provider`.
     pub fn registration(&self, role: Role, zone: &ZoneId) -> Phase {
-        let (consumer, provider) = match role {
-            Role::Consumer => (Some(&self.ours), self.theirs.as_ref()),
+        let (borrower, provider) = match role {
+            Role::Borrower => (Some(&self.ours), self.theirs.as_ref()),
             Role::Provider => (self.partner_statement(), Some(&self.ours)),
         };
-        let wanted = consumer.and_then(|statement| statement.wants.get(zone));
+        let wanted = borrower.and_then(|statement| statement.wants.get(zone));
         let response = provider.and_then(|statement| statement.grants.get(zone));
         match (wanted, response) {
             (Some(wanted), Some(ZoneResponse::Refused { request, why })) if wanted == request => {
@@ -500,15 +500,15 @@ impl PartnerLink {
     }
 }
 
-/// Returns a consumer's request for a zone. The request doesn't count if the consumer has given up its access or left.
-fn open_request(consumer: &Statement, zone: &ZoneId) -> Option<ZoneRequestNumber> {
-    if consumer.registers.is_none() || consumer.is_gone {
+/// Returns a borrower's request for a zone. The request doesn't count if the borrower has given up its access or left.
+fn open_request(borrower: &Statement, zone: &ZoneId) -> Option<ZoneRequestNumber> {
+    if borrower.registers.is_none() || borrower.is_gone {
         return None;
     }
-    consumer.wants.get(zone).copied()
+    borrower.wants.get(zone).copied()
 }
 
-/// Returns the phase of a consumer's access, from its request and the request that the provider has accepted.
+/// Returns the phase of a borrower's access, from its request and the request that the provider has accepted.
 fn access_phase(wanted: Option<ZoneRequestNumber>, accepted: Option<ZoneRequestNumber>) -> Phase {
     match (wanted, accepted) {
         (Some(wanted), Some(accepted)) if wanted == accepted => Phase::Registered,

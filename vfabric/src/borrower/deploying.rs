@@ -20,7 +20,7 @@ use rear_proto::{
     workload::{Cause, Reason, Status},
 };
 
-use super::{Consumer, peering::Phase};
+use super::{Borrower, peering::Phase};
 use crate::{
     context::Context,
     last_lines::LogTail,
@@ -36,7 +36,7 @@ use crate::{
 /// dropped it again for lack of room.
 const MAX_SHIPMENTS: u32 = 3;
 
-impl Consumer {
+impl Borrower {
     /// Deploys a replica for the orchestrator.
     pub(crate) fn deploy(
         &mut self,

@@ -1,4 +1,4 @@
-//! A peering as its consumer sees it: its state, and how responses and timeouts change it.
+//! A peering as its borrower sees it: its state, and how responses and timeouts change it.
 
 use kernel::{AllocationId, ClockCorrection, NodeId, Rebase, Span, Time};
 use manager_messages::DataTerms;
@@ -72,7 +72,7 @@ impl Rebase for Phase {
     }
 }
 
-/// The effect of an offer on the consumer.
+/// The effect of an offer on the borrower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OfferEffect {
     /// This is the first offer, which completes the peering.
@@ -117,7 +117,7 @@ impl Peering {
         }
     }
 
-    /// Marks the peering as open, and returns what the offer means for the consumer. `start_count` is the remote
+    /// Marks the peering as open, and returns what the offer means for the borrower. `start_count` is the remote
     /// party's number of starts.
     pub(crate) fn handle_offer(&mut self, start_count: Option<u32>) -> OfferEffect {
         self.attempt.succeeded();

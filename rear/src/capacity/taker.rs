@@ -2,12 +2,12 @@
 //! tells them apart by this type.
 
 use kernel::{AllocationId, DomainKey, Key, NodeId, Resources};
-use manager_messages::{Customer, Holder};
+use manager_messages::{Borrower, Holder};
 use rear_proto::price::Rate;
 
 /// The party that takes capacity.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Consumer<'a> {
+pub(crate) enum Taker<'a> {
     /// Another node. The price must be within its ceiling and, unless it only probes, the partition must be valid. The
     /// fields are those of `ToRear::Reserve`.
     Remote {
@@ -16,7 +16,7 @@ pub(crate) enum Consumer<'a> {
         is_probe: bool,
         workload: Option<Key>,
         name: AllocationId,
-        customer: &'a Customer,
+        borrower: &'a Borrower,
         domain: DomainKey,
         standby: Option<Key>,
         holder: Option<Holder>,
@@ -27,16 +27,16 @@ pub(crate) enum Consumer<'a> {
     Local { origin: Key },
 }
 
-impl Consumer<'_> {
-    /// Returns the consumer's domain if that is another domain; `None` if the consumer is an owner of this machine.
+impl Taker<'_> {
+    /// Returns the taker's domain if that is another domain; `None` if the taker is an owner of this machine.
     pub(super) const fn borrower(&self) -> Option<DomainKey> {
         match self {
-            Self::Remote { customer: Customer::Partner(_) | Customer::Foreign, domain, .. } => Some(*domain),
-            Self::Remote { customer: Customer::Domain, .. } | Self::Local { .. } => None,
+            Self::Remote { borrower: Borrower::Partner(_) | Borrower::Foreign, domain, .. } => Some(*domain),
+            Self::Remote { borrower: Borrower::Domain, .. } | Self::Local { .. } => None,
         }
     }
 
-    /// Returns the id of the consumer's standby order, under which room may be kept for it.
+    /// Returns the id of the taker's standby order, under which room may be kept for it.
     pub(super) const fn standby(&self) -> Option<Key> {
         match self {
             Self::Remote { standby, .. } => *standby,

@@ -1,4 +1,4 @@
-//! The consumer's side of a peering: opens it, reopens it after a restart of the provider, and forgets it when it
+//! The borrower's side of a peering: opens it, reopens it after a restart of the provider, and forgets it when it
 //! ends.
 //!
 //! ```text
@@ -25,7 +25,7 @@ use rear_proto::{
 };
 
 use super::{
-    Consumer,
+    Borrower,
     peering::{OfferEffect, Peering, Phase},
 };
 use crate::{
@@ -35,7 +35,7 @@ use crate::{
     timers::Timer,
 };
 
-impl Consumer {
+impl Borrower {
     /// Opens a peering for REAR.
     pub(crate) fn peer(
         &mut self,
@@ -221,7 +221,7 @@ impl Consumer {
         cx.timers.cancel(&Timer::Peering(contract));
     }
 
-    /// Handles the remote party's Close. Returns `false` if this node isn't the consumer of the contract.
+    /// Handles the remote party's Close. Returns `false` if this node isn't the borrower of the contract.
     pub(crate) fn handle_close(&mut self, cx: &mut Context<'_>, contract: ContractId) -> bool {
         let text = "the provider has closed the connection (peering) for this contract";
         self.give_up(cx, contract, Refusal::new(Code::Closed, text));

@@ -1,4 +1,4 @@
-//! Tells the driver of components for which customer a workload runs.
+//! Tells the driver of components for which borrower a workload runs.
 
 use std::sync::Arc;
 
@@ -7,11 +7,11 @@ use rear::Role;
 use tokio::sync::SetOnce;
 use vfabric::messages::Instance;
 
-/// The buyers of this node's allocations. The driver needs it at its start, so it exists before the agent, and waits for it.
+/// The borrowers of this node's allocations. The driver needs it at its start, so it exists before the agent, and waits for it.
 #[derive(Clone, Default)]
-pub(crate) struct Buyers(Arc<SetOnce<AgentHandle>>);
+pub(crate) struct Borrowers(Arc<SetOnce<AgentHandle>>);
 
-impl Buyers {
+impl Borrowers {
     /// Provides the agent of the started node.
     pub(crate) fn connect(&self, agent: AgentHandle) {
         let _ = self.0.set(agent);
@@ -19,7 +19,7 @@ impl Buyers {
 }
 
 #[async_trait::async_trait]
-impl wasm_driver::Customers for Buyers {
+impl wasm_driver::Borrowers for Borrowers {
     async fn of(&self, id: &str) -> Option<String> {
         let allocation = Instance::parse(id)?.allocation;
         let agent = self.0.wait().await;

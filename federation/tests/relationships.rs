@@ -90,13 +90,13 @@ fn sharing(quota: Option<Quota>) -> Net {
 fn invitation_registers_both_domains() {
     let net = Net::partners();
     for (n, partner) in [(ALPHA, "beta"), (BETA, "alpha")] {
-        for role in [Role::Consumer, Role::Provider] {
-            assert_eq!(net.link(n, partner).federation(role), Phase::Registered);
+        for role in [Role::Borrower, Role::Provider] {
+            assert_eq!(net.relationship(n, partner).federation(role), Phase::Registered);
         }
     }
     assert_eq!(
-        net.link(ALPHA, "beta").request(Role::Consumer, None),
-        net.link(BETA, "alpha").request(Role::Provider, None)
+        net.relationship(ALPHA, "beta").request(Role::Borrower, None),
+        net.relationship(BETA, "alpha").request(Role::Provider, None)
     );
 }
 
@@ -113,13 +113,13 @@ fn zone_opens_once_shared_and_registered() {
     assert!(open[0].viewers.keys().eq([&key("alpha")]));
     // Both sides store the same request number.
     let zone = zone_id(1);
-    let request = |n: u8, partner: &str, role| net.link(n, partner).request(role, Some(&zone));
-    assert!(request(ALPHA, "beta", Role::Consumer).is_some());
-    assert_eq!(request(ALPHA, "beta", Role::Consumer), request(BETA, "alpha", Role::Provider));
+    let request = |n: u8, partner: &str, role| net.relationship(n, partner).request(role, Some(&zone));
+    assert!(request(ALPHA, "beta", Role::Borrower).is_some());
+    assert_eq!(request(ALPHA, "beta", Role::Borrower), request(BETA, "alpha", Role::Provider));
     net.done(ALPHA, on(1, "beta", deregister));
     assert!(net.nodes[&BETA].zones.is_empty());
     net.done(BETA, on(1, "alpha", unshare));
-    assert_eq!(net.link(ALPHA, "beta").offered().count(), 0);
+    assert_eq!(net.relationship(ALPHA, "beta").offered().count(), 0);
 }
 
 #[test]
@@ -227,11 +227,11 @@ fn refusal_lists_all_obstacles_in_order() {
     assert_eq!(plan.len(), 5, "{plan:?}");
     // A zone that alpha gives up stays granted until nothing runs there.
     assert_eq!(net.operate(ALPHA, on(1, "beta", deregister)), Ok(CommandResult::Pending));
-    let phase = |net: &Net| net.link(BETA, "alpha").registration(Role::Provider, &zone_id(1));
+    let phase = |net: &Net| net.relationship(BETA, "alpha").registration(Role::Provider, &zone_id(1));
     assert_eq!(phase(&net), Phase::Deregistering);
     net.input(BETA, Input::Manager(ToFederation::ReturnQuota { order: AllocationId([1; 16]) }));
     assert_eq!(phase(&net), Phase::Planned);
-    assert_eq!(net.link(ALPHA, "beta").registration(Role::Consumer, &zone_id(1)), Phase::Planned);
+    assert_eq!(net.relationship(ALPHA, "beta").registration(Role::Borrower, &zone_id(1)), Phase::Planned);
     // A shared but unused zone does not block the removal of a partner.
     net.partner_remove(ALPHA, "beta").unwrap();
 }
@@ -244,10 +244,10 @@ fn forced_removal_reaches_partner_on_reconnect() {
     assert!(net.partner_leave(BETA, "alpha").is_ok());
     assert!(net.nodes[&BETA].zones.is_empty());
     assert!(net.views(BETA).is_empty());
-    assert_eq!(net.link(ALPHA, "beta").registration(Role::Consumer, &zone_id(1)), Phase::Registered);
+    assert_eq!(net.relationship(ALPHA, "beta").registration(Role::Borrower, &zone_id(1)), Phase::Registered);
     net.connect(ALPHA, BETA);
     net.advance(Span::secs(1));
-    assert!(net.link(ALPHA, "beta").has_left());
+    assert!(net.relationship(ALPHA, "beta").has_left());
     assert_eq!(net.views(ALPHA), ["beta On theirs off: 11*"]);
     net.partner_remove(ALPHA, "beta").unwrap();
     // The two domains can become partners again.
@@ -303,24 +303,24 @@ fn planned_domains_connect_by_key_and_secret() {
     net.done(BETA, plan("alpha", ALPHA, [9; 16]));
     net.done(BETA, share(1, "alpha", None));
     net.advance(Span::secs(20));
-    assert_eq!(net.link(ALPHA, "beta").federation(Role::Consumer), Phase::Registered);
+    assert_eq!(net.relationship(ALPHA, "beta").federation(Role::Borrower), Phase::Registered);
     // Only one direction: beta has to register for the other one itself.
-    assert_eq!(net.link(BETA, "alpha").federation(Role::Provider), Phase::Registered);
-    assert_eq!(net.link(BETA, "alpha").federation(Role::Consumer), Phase::Planned);
-    assert_eq!(net.link(ALPHA, "beta").offered().count(), 1);
+    assert_eq!(net.relationship(BETA, "alpha").federation(Role::Provider), Phase::Registered);
+    assert_eq!(net.relationship(BETA, "alpha").federation(Role::Borrower), Phase::Planned);
+    assert_eq!(net.relationship(ALPHA, "beta").offered().count(), 1);
     net.done(BETA, OperatorCommand::Register("alpha".to_owned()));
-    assert_eq!(net.link(BETA, "alpha").federation(Role::Consumer), Phase::Registered);
+    assert_eq!(net.relationship(BETA, "alpha").federation(Role::Borrower), Phase::Registered);
     // Changes of the description reach the partner.
     net.done(ALPHA, federator("alpha", "333"));
     net.advance(Span::secs(1));
-    assert_eq!(net.link(BETA, "alpha").federator().unwrap().mcc.as_deref(), Some("333"));
+    assert_eq!(net.relationship(BETA, "alpha").federator().unwrap().mcc.as_deref(), Some("333"));
     // Everything can be undone in the right order.
     net.done(ALPHA, on(1, "beta", register));
     assert_eq!(net.refused(ALPHA, OperatorCommand::Deregister("beta".to_owned())).code(), Code::Closed);
     net.done(ALPHA, on(1, "beta", deregister));
     net.done(ALPHA, OperatorCommand::Deregister("beta".to_owned()));
     assert_eq!(
-        net.link(BETA, "alpha").federation(Role::Consumer),
+        net.relationship(BETA, "alpha").federation(Role::Borrower),
         Phase::Registered,
         "the partner's own registration remains"
     );
@@ -383,16 +383,16 @@ fn both_sides_agree_after_crash_at_any_step() {
 
 #[track_caller]
 fn assert_sides_agree(net: &Net, when: &str) {
-    let alpha = net.link(ALPHA, "beta");
-    let beta = net.link(BETA, "alpha");
+    let alpha = net.relationship(ALPHA, "beta");
+    let beta = net.relationship(BETA, "alpha");
     for (ours, theirs) in [(alpha, beta), (beta, alpha)] {
         assert!(ours.pending_statement().is_none(), "{when}: the partner has not received everything");
-        assert_eq!(ours.federation(Role::Consumer), theirs.federation(Role::Provider), "{when}");
-        assert_eq!(ours.request(Role::Consumer, None), theirs.request(Role::Provider, None), "{when}");
+        assert_eq!(ours.federation(Role::Borrower), theirs.federation(Role::Provider), "{when}");
+        assert_eq!(ours.request(Role::Borrower, None), theirs.request(Role::Provider, None), "{when}");
         assert!(ours.offered().map(|(zone, _)| zone).eq(theirs.shared()), "{when}");
         let zone = zone_id(1);
-        assert_eq!(ours.registration(Role::Consumer, &zone), theirs.registration(Role::Provider, &zone), "{when}");
-        assert_eq!(ours.request(Role::Consumer, Some(&zone)), theirs.request(Role::Provider, Some(&zone)), "{when}");
+        assert_eq!(ours.registration(Role::Borrower, &zone), theirs.registration(Role::Provider, &zone), "{when}");
+        assert_eq!(ours.request(Role::Borrower, Some(&zone)), theirs.request(Role::Provider, Some(&zone)), "{when}");
     }
 }
 
@@ -401,7 +401,7 @@ fn invalid_quota_does_not_share_zone() {
     let mut net = Net::partners();
     net.done(BETA, zone(1));
     assert_eq!(net.refused(BETA, share(1, "alpha", Some(quota(1, 2)))).code(), Code::Malformed);
-    assert_eq!(net.link(BETA, "alpha").shared().count(), 0);
+    assert_eq!(net.relationship(BETA, "alpha").shared().count(), 0);
 }
 
 #[test]
@@ -420,12 +420,12 @@ fn domain_restored_from_old_disk_resumes_statements() {
     net.done(BETA, zone(9));
     net.done(BETA, share(9, "alpha", None));
     net.advance(Span::secs(10));
-    let offered: Vec<_> = net.link(ALPHA, "beta").offered().map(|(zone, _)| zone.clone()).collect();
+    let offered: Vec<_> = net.relationship(ALPHA, "beta").offered().map(|(zone, _)| zone.clone()).collect();
     assert_eq!(offered, [zone_id(1), zone_id(9)]);
-    assert_eq!(net.link(ALPHA, "beta").theirs(), Some(net.link(BETA, "alpha").statement()));
+    assert_eq!(net.relationship(ALPHA, "beta").theirs(), Some(net.relationship(BETA, "alpha").statement()));
 }
 
-/// Beta's other supernode changes the partner's state, but does not take over the partner link.
+/// Beta's other supernode changes the partner's state, but does not take over the relationship.
 #[test]
 fn partner_keeps_its_home_supernode() {
     const OTHER: u8 = 13;
@@ -438,13 +438,13 @@ fn partner_keeps_its_home_supernode() {
         net.partner_switch(OTHER, "alpha", on).unwrap();
         net.advance(Span::secs(2));
     }
-    let statement = net.link(BETA, "alpha").statement().clone();
+    let statement = net.relationship(BETA, "alpha").statement().clone();
     net.restart(OTHER);
     net.connect(BETA, OTHER);
     net.connect(ALPHA, OTHER);
     net.advance(Span::secs(10));
-    assert!(net.nodes[&OTHER].manager.interconnect().links().next().is_none());
-    assert_eq!(net.link(ALPHA, "beta").theirs(), Some(&statement));
+    assert!(net.nodes[&OTHER].manager.interconnect().relationships().next().is_none());
+    assert_eq!(net.relationship(ALPHA, "beta").theirs(), Some(&statement));
     let supernode = id(BETA).to_string();
     assert!(
         net.partner_remove(OTHER, "alpha").unwrap_err().text().contains(&supernode),
@@ -467,7 +467,7 @@ fn a_planned_domain_with_a_wrong_secret_is_reached_once_that_is_right() {
         Ok(CommandResult::SendFailed(_))
     ));
     net.done(ALPHA, OperatorCommand::SetSecret { partner: "beta".to_owned(), secret: secrets[1] });
-    assert_eq!(net.link(ALPHA, "beta").federation(Role::Consumer), Phase::Registered);
+    assert_eq!(net.relationship(ALPHA, "beta").federation(Role::Borrower), Phase::Registered);
 }
 
 #[test]
@@ -480,19 +480,19 @@ fn all_zones_are_shared_also_later_ones() {
     net.connect(ALPHA, BETA);
     net.done(BETA, zone(3));
     net.advance(Span::secs(1));
-    assert_eq!(net.link(ALPHA, "beta").offered().count(), 3);
+    assert_eq!(net.relationship(ALPHA, "beta").offered().count(), 3);
     net.done(ALPHA, on(3, "beta", register));
-    assert_eq!(net.link(ALPHA, "beta").granted(&zone_id(3)).unwrap().quota, quota(2, 0));
+    assert_eq!(net.relationship(ALPHA, "beta").granted(&zone_id(3)).unwrap().quota, quota(2, 0));
 
     // Zones that the partner uses stay shared; all others, and later ones, are not.
     let all = || OperatorCommand::UnshareAll("alpha".to_owned());
     assert!(net.refused(BETA, all()).text().contains("zone-0003 is registered by alpha"));
     net.done(BETA, zone(4));
     net.advance(Span::secs(1));
-    assert!(net.link(ALPHA, "beta").offered().map(|(zone, _)| zone).eq([&zone_id(3)]));
+    assert!(net.relationship(ALPHA, "beta").offered().map(|(zone, _)| zone).eq([&zone_id(3)]));
     net.done(ALPHA, on(3, "beta", deregister));
     net.done(BETA, all());
-    assert_eq!(net.link(ALPHA, "beta").offered().count(), 0);
+    assert_eq!(net.relationship(ALPHA, "beta").offered().count(), 0);
 }
 
 #[test]
@@ -503,12 +503,12 @@ fn sharing_all_zones_again_keeps_limits_and_guarantees() {
     net.done(BETA, share_all(Some(2)));
     net.done(BETA, zone(2));
     for _ in 0..2 {
-        let quotas = [1, 2, 3].map(|n| net.link(BETA, "alpha").quota(&zone_id(n)));
+        let quotas = [1, 2, 3].map(|n| net.relationship(BETA, "alpha").quota(&zone_id(n)));
         assert_eq!(quotas[..2], [quota(2, 1), quota(2, 0)]);
         net.done(BETA, share_all(None));
     }
     net.done(BETA, zone(3));
-    assert_eq!(net.link(BETA, "alpha").quota(&zone_id(3)), quota(2, 0));
+    assert_eq!(net.relationship(BETA, "alpha").quota(&zone_id(3)), quota(2, 0));
 }
 
 #[test]
@@ -534,5 +534,5 @@ fn late_answer_does_not_bring_a_removed_domain_back() {
     net.done(ALPHA, OperatorCommand::Deregister("beta".to_owned()));
     net.done(ALPHA, OperatorCommand::Delete("beta".to_owned()));
     net.input(ALPHA, Input::PeerResponse { request_id, from: id(BETA), answer });
-    assert_eq!((net.views(ALPHA), net.nodes[&ALPHA].manager.interconnect().links().count()), (vec![], 0));
+    assert_eq!((net.views(ALPHA), net.nodes[&ALPHA].manager.interconnect().relationships().count()), (vec![], 0));
 }

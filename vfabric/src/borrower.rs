@@ -29,16 +29,16 @@ use crate::{
 
 /// The peerings that this node has bought, and its replicas.
 #[derive(Debug)]
-pub struct Consumer {
+pub struct Borrower {
     config: Config,
     peerings: BTreeMap<ContractId, Peering>,
     replicas: Replicas,
     stopping_replicas: BTreeMap<RequestId, StoppingReplica>,
 }
 
-kernel::rebase!(Consumer: peerings, stopping_replicas);
+kernel::rebase!(Borrower: peerings, stopping_replicas);
 
-impl Consumer {
+impl Borrower {
     pub(crate) fn new(config: Config) -> Self {
         Self { config, peerings: BTreeMap::new(), replicas: Replicas::default(), stopping_replicas: BTreeMap::new() }
     }

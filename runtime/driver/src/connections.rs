@@ -18,7 +18,7 @@ use crate::outgoing::Outgoing;
 use crate::outside;
 use crate::patterns::{covering, is_pattern, read_host};
 
-/// Listed TCP ports of all names of one pod. Each costs this node a socket, and customers and other domains choose them.
+/// Listed TCP ports of all names of one pod. Each costs this node a socket, and borrowers and other domains choose them.
 const MAX_PORTS: usize = 512;
 /// The same for UDP ports.
 pub const MAX_UDP_PORTS: usize = 256;

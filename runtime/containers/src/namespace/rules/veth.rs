@@ -1,4 +1,4 @@
-//! Virtual Ethernet links between two namespaces. They have no addresses, so programs that look for their own address ignore them.
+//! Virtual Ethernet pairs between two namespaces. They have no addresses, so programs that look for their own address ignore them.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use super::raw::{self, attribute, nested, unless};
 use super::redirect::ROUTE_NETWORK;
 
-// From linux/netlink.h, rtnetlink.h, if_link.h, if.h, ip.h and veth.h. The netlink bindings don't describe these links.
+// From linux/netlink.h, rtnetlink.h, if_link.h, if.h, ip.h and veth.h. The netlink bindings don't describe these devices.
 const NLM_F_REPLACE: u16 = 0x100;
 const NLM_F_CREATE: u16 = 0x400;
 const RTM_NEWLINK: u16 = 16;
@@ -33,8 +33,8 @@ const AF_INET: u8 = 2;
 const AF_INET6: u8 = 10;
 const RTA_DST: u16 = 1;
 const RTA_OIF: u16 = 4;
-/// The table, origin, scope and type of a route over a link, and of one that ends in this namespace.
-const OVER_LINK: [u8; 4] = [254, 4, 253, 1];
+/// The table, origin, scope and type of a route over a pair, and of one that ends in this namespace.
+const OVER_VETH: [u8; 4] = [254, 4, 253, 1];
 const LOCAL: [u8; 4] = [254, 4, 254, 2];
 const LOOPBACK: u32 = 1;
 
@@ -47,7 +47,7 @@ pub(crate) fn exists(name: &str) -> io::Result<bool> {
     Ok(unless(Errno::NODEV, index_of(name))?.is_some())
 }
 
-/// Creates a link to another namespace, with the same name there. Both ends are down.
+/// Creates a pair to another namespace, with the same name there. Both ends are down.
 pub(crate) fn create(name: &str, namespace: &OwnedFd) -> io::Result<()> {
     let end = [interface(name, 0), attribute(IFLA_ADDRESS, &HARDWARE_ADDRESS), attribute(IFLA_MTU, &MTU.to_ne_bytes())]
         .concat();
@@ -56,16 +56,16 @@ pub(crate) fn create(name: &str, namespace: &OwnedFd) -> io::Result<()> {
     request(RTM_NEWLINK, NLM_F_CREATE, &[end, attribute(IFLA_LINKINFO, &kind)]).map(drop)
 }
 
-/// Brings this end of a link up, and sends the packets for an address over it.
+/// Brings this end of a pair up, and sends the packets for an address over it.
 pub(crate) fn add_route(name: &str, address: Ipv4Addr) -> io::Result<()> {
     let no_ipv6 = nested(&[IFLA_AF_SPEC, AF_INET6.into(), IFLA_INET6_ADDR_GEN_MODE], &[IN6_ADDR_GEN_MODE_NONE]);
     unless(Errno::AFNOSUPPORT, request(RTM_NEWLINK, 0, &[interface(name, 0), no_ipv6]))?;
     // Connections to most names come from 127.0.0.1.
     let setting = [IFLA_AF_SPEC, AF_INET.into(), IFLA_INET_CONF, IPV4_DEVCONF_ROUTE_LOCALNET];
     request(RTM_NEWLINK, 0, &[interface(name, IFF_UP_AND_NOARP), nested(&setting, &1_u32.to_ne_bytes())])?;
-    // Once the link is gone, this resets its connections instead of letting them time out.
+    // Once the veth pair is gone, this resets its connections instead of letting them time out.
     route(Ipv4Addr::new(ROUTE_NETWORK, 0, 0, 0), 8, LOCAL, LOOPBACK)?;
-    route(address, 32, OVER_LINK, index_of(name)?)
+    route(address, 32, OVER_VETH, index_of(name)?)
 }
 
 fn route(to: Ipv4Addr, prefix: u8, kind: [u8; 4], interface: u32) -> io::Result<()> {

@@ -8,7 +8,7 @@ use rear_proto::{
     local::Placement,
 };
 
-use super::Consumer;
+use super::Borrower;
 use crate::{
     context::Context,
     last_lines::LogTail,
@@ -22,7 +22,7 @@ use crate::{
 /// the lines, and waiting any longer would only prolong a contract that costs money.
 const TRIES: u32 = 3;
 
-impl Consumer {
+impl Borrower {
     /// Handles the operator's request for lines of a replica that runs or is shutting down.
     pub(crate) fn logs(
         &mut self,

@@ -19,7 +19,7 @@ const LOSS_DETECTION_MS: (u64, u64) = (5_000, 45_000);
 
 /// One side of a connection.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Link {
+pub(crate) struct Connection {
     pub(crate) conn: u64,
     /// The time of the last message.
     pub(crate) used: Time,
@@ -51,9 +51,9 @@ impl World {
     pub(super) fn dial(&mut self, from: NodeNo, party: &Party) -> Option<(NodeNo, u64, Span)> {
         let to = self.index(&party.node)?;
         let now = self.now;
-        if let Some(link) = self.node_mut(from).running.peers.get_mut(&to) {
-            link.used = now;
-            return Some((to, link.conn, Span::ZERO));
+        if let Some(connection) = self.node_mut(from).running.peers.get_mut(&to) {
+            connection.used = now;
+            return Some((to, connection.conn, Span::ZERO));
         }
         let known = self
             .node(to)
@@ -101,9 +101,9 @@ impl World {
         if !is_valid || self.is_cut(from, to) || self.is_blocked(from, to) {
             return;
         }
-        let link = Link { conn, used: self.now };
+        let connection = Connection { conn, used: self.now };
         for (at, of) in [(from, to), (to, from)] {
-            let before = self.node_mut(at).running.peers.insert(of, link);
+            let before = self.node_mut(at).running.peers.insert(of, connection);
             if before.is_some() {
                 // Only the new connection shows that the old one is dead; for this side, the peer was never gone.
                 self.fail_requests(at, of);
@@ -125,8 +125,8 @@ impl World {
     /// Closes a connection if it has been idle for long enough.
     pub(super) fn close_if_idle(&mut self, a: NodeNo, b: NodeNo, conn: u64) {
         let used = |at: NodeNo, of| {
-            let link = self.node(at).running.peers.get(&of).filter(|link| link.conn == conn)?;
-            Some(link.used)
+            let connection = self.node(at).running.peers.get(&of).filter(|connection| connection.conn == conn)?;
+            Some(connection.used)
         };
         let (Some(one), Some(other)) = (used(a, b), used(b, a)) else { return };
         let idle_time = self.now.since(one.max(other));
@@ -168,7 +168,7 @@ impl World {
 
     /// Closes a dead connection at one side.
     pub(super) fn connection_lost(&mut self, at: NodeNo, of: NodeNo, conn: u64) {
-        if self.node(at).running.peers.get(&of).is_none_or(|link| link.conn != conn) {
+        if self.node(at).running.peers.get(&of).is_none_or(|connection| connection.conn != conn) {
             return;
         }
         self.node_mut(at).running.peers.remove(&of);
@@ -180,7 +180,7 @@ impl World {
             self.redial(at, of, 0);
         }
         // The other side is told, or notices it later.
-        if self.node(of).running.peers.get(&at).is_some_and(|link| link.conn == conn) {
+        if self.node(of).running.peers.get(&at).is_some_and(|connection| connection.conn == conn) {
             let delay = if self.is_cut(at, of) { self.notice_after() } else { Span::millis(1 + self.rng.below(50)) };
             self.schedule_after(delay, ScheduledEvent::Broken { at: of, of: at, conn });
         }
@@ -206,7 +206,8 @@ impl World {
 
     /// Breaks a node's connections: its peers notice it at once, or later.
     pub(super) fn break_connections(&mut self, node: NodeNo, is_noticed: bool) {
-        let peers: Vec<_> = self.node(node).running.peers.iter().map(|(of, link)| (*of, link.conn)).collect();
+        let peers: Vec<_> =
+            self.node(node).running.peers.iter().map(|(of, connection)| (*of, connection.conn)).collect();
         for (at, conn) in peers {
             let delay = if is_noticed { Span::millis(1 + self.rng.below(50)) } else { self.notice_after() };
             self.schedule_after(delay, ScheduledEvent::Broken { at, of: node, conn });
@@ -223,7 +224,7 @@ impl World {
         let now = &mut self.node_mut(node).running;
         now.blocked.insert(other);
         now.wanted.remove(&other);
-        if let Some(conn) = now.peers.get(&other).map(|link| link.conn) {
+        if let Some(conn) = now.peers.get(&other).map(|connection| connection.conn) {
             self.connection_lost(node, other, conn);
         }
     }

@@ -16,7 +16,7 @@ use rear_proto::{
     workload::LogLine,
 };
 
-use super::{Consumer, peering::Phase};
+use super::{Borrower, peering::Phase};
 use crate::{
     context::Context,
     last_lines::LogTail,
@@ -55,7 +55,7 @@ pub(crate) struct StoppingReplica {
 
 kernel::rebase!(StoppingReplica: until);
 
-impl Consumer {
+impl Borrower {
     /// Stops a replica for the orchestrator.
     pub(crate) fn undeploy(
         &mut self,
