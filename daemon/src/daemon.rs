@@ -89,6 +89,7 @@ impl Daemon {
                 stop: node.stop(),
                 gateway,
                 library: node.library.clone(),
+                lab: config.lab.clone(),
                 surroundings: Some(api::Surroundings {
                     listings: listings.clone(),
                     metrics: machine.metrics,

@@ -36,6 +36,7 @@ mod job_endings;
 mod job_results;
 mod job_waiting;
 mod jobs;
+mod lab_route;
 mod lend;
 mod library;
 mod library_criteria;

@@ -513,12 +513,20 @@ impl Driver {
         } else {
             let state = self.peers.entry(peer).or_insert_with(|| Peer::new(&self.shared.config.limits));
             let permits = match kind {
-                StreamKind::Tunnel | StreamKind::Library | StreamKind::Results | StreamKind::Relay
+                StreamKind::Tunnel
+                | StreamKind::Library
+                | StreamKind::Results
+                | StreamKind::Api
+                | StreamKind::Relay
                     if state.has_capacity(&self.shared.config.limits) =>
                 {
                     Some(&state.outgoing_tunnels)
                 }
-                StreamKind::Tunnel | StreamKind::Library | StreamKind::Results | StreamKind::Relay => None,
+                StreamKind::Tunnel
+                | StreamKind::Library
+                | StreamKind::Results
+                | StreamKind::Api
+                | StreamKind::Relay => None,
                 StreamKind::Request(_) | StreamKind::Instance | StreamKind::Reach => Some(&state.outgoing),
                 StreamKind::Session => Some(&state.outgoing_sessions),
             };

@@ -68,6 +68,13 @@ pub enum Event {
         /// The stream.
         stream: Tunnel,
     },
+    /// A peer opened a stream for calls to this node's API.
+    OpenedApi {
+        /// The peer, with a verified key.
+        peer: NodeId,
+        /// The stream.
+        stream: Tunnel,
+    },
     /// A ping returned.
     RoundTrip {
         /// The peer.

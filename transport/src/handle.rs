@@ -211,6 +211,14 @@ impl Handle {
         self.open_as(to, StreamKind::Results)
     }
 
+    /// Opens a stream for calls to a peer's API, as [`open`](Self::open) opens a tunnel.
+    ///
+    /// # Errors
+    /// Those of [`open`](Self::open).
+    pub fn open_api(&self, to: NodeId) -> BoxFuture<'_, Result<Tunnel, OpenError>> {
+        self.open_as(to, StreamKind::Api)
+    }
+
     fn open_as(&self, to: NodeId, kind: StreamKind) -> BoxFuture<'_, Result<Tunnel, OpenError>> {
         Box::pin(async move {
             let within = self.shared.config.connect_within.to_std();

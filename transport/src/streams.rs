@@ -108,6 +108,8 @@ pub(crate) enum StreamKind {
     Library,
     /// Results of jobs that have outlasted their provider.
     Results,
+    /// Calls of a member to the API of its lab's node.
+    Api,
     Instance,
     /// A test of the peer's addresses.
     Reach,
@@ -116,13 +118,14 @@ pub(crate) enum StreamKind {
 }
 
 impl StreamKind {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Request(Protocol::Rear),
         Self::Request(Protocol::Federation),
         Self::Session,
         Self::Tunnel,
         Self::Library,
         Self::Results,
+        Self::Api,
         Self::Instance,
         Self::Reach,
         Self::Relay,
@@ -142,6 +145,7 @@ impl AsRef<str> for StreamKind {
             Self::Tunnel => protocol!("tunnel"),
             Self::Library => protocol!("library"),
             Self::Results => protocol!("results"),
+            Self::Api => protocol!("api"),
             Self::Instance => protocol!("life"),
             Self::Reach => protocol!("reach"),
             Self::Relay => protocol!("relay"),

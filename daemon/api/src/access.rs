@@ -169,7 +169,9 @@ impl Routes {
 /// Rejects requests without a valid token or beyond their user's rights, and notes the caller of the others.
 pub(super) async fn authorise(state: State, mut request: Request, next: Next) -> Result<Response, Problem> {
     let sent = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).and_then(bearer);
-    let Some(caller) = sent.and_then(|sent| state.0.tokens.caller(sent)) else {
+    // A member's stream has identified its caller already.
+    let member = request.extensions().get::<Caller>().cloned();
+    let Some(caller) = member.or_else(|| state.0.tokens.caller(sent?)) else {
         return Err(Problem::unauthorised(sent.is_some()));
     };
     let state = State(state.0, caller.user);

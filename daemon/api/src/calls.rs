@@ -13,7 +13,7 @@ use super::{
         tokens::{self, sessions},
         users,
     },
-    events, interconnect,
+    events, interconnect, lab,
     lending::{availability, evictions, joining, loan_list, loans, pools},
     library, machines,
     market::{self, accounting},
@@ -80,6 +80,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Admin, "/v1/tokens", tokens::list, "The API tokens that have been created")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
         .delete(Admin, "/v1/tokens/{name}", tokens::revoke, "Revokes a token")
+        .get(Read, "/v1/lab", lab::intents::status, "Whether the node of this member's lab can look after its jobs")
         .list(Read, "/v1/users", users::list, "Users, with their limits and the resources that they have reserved")
         .post(Admin, "/v1/users/{name}/limit", users::limit, "Changes a user's limits for the given resources")
         .post(Read, "/v1/sessions", sessions::open, "Creates a login code that gives a browser the caller's permissions")

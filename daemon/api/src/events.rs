@@ -111,7 +111,7 @@ impl ChangeLog {
         let _ = tokio::time::timeout(time, changed).await;
     }
 
-    fn record(&self, watch: Watch) {
+    pub(crate) fn record(&self, watch: Watch) {
         let number = *self.latest.borrow() + 1;
         let mut changes = self.inner.lock();
         if let Watch::Intent(intent) = watch {
@@ -213,7 +213,9 @@ pub(crate) async fn stream(
                 }
                 for (number, watch) in events {
                     *after = number;
-                    waiting.push_back(event(number, watch));
+                    if caller.member.is_none() || is_own_intent(state, watch).await {
+                        waiting.push_back(event(number, watch));
+                    }
                 }
                 if waiting.is_empty() {
                     tokio::select! {
@@ -221,13 +223,21 @@ pub(crate) async fn stream(
                         changed = latest.changed() => if changed.is_err() { return None },
                         Some(name) = tables.recv() => waiting.push_back(table_event(&name)),
                         // The token may have ended.
-                        _ = checks.tick() => if !state.0.tokens.is_valid(&caller) { return None },
+                        _ = checks.tick() => if !state.is_valid(&caller).await { return None },
                     }
                 }
             }
         }
     });
     Ok(Events(Sse::new(events).keep_alive(KeepAlive::default()).into_response()))
+}
+
+/// A member's daemon only follows its user's intents, so that a busy lab doesn't keep a laptop's link busy.
+async fn is_own_intent(state: &State, watch: Watch) -> bool {
+    let Watch::Intent(id) = watch else { return false };
+    let Ok(intents) = state.0.reader.intents().await else { return false };
+    // An intent that is gone may have been hers.
+    intents.get(&id).is_none_or(|view| state.has_access(view.user))
 }
 
 /// A stream of events.

@@ -16,6 +16,7 @@
 //! | `machines.rs` | the machines that this node can use |
 //! | `node` | this node and its domain: status, members, health and the daemon's process |
 //! | `callers` | tokens, logins and users |
+//! | `lab` | the jobs that a lab's node looks after for its members |
 //! | `events` | changes that clients wait for |
 //!
 //! | folder | what the calls share |
@@ -34,6 +35,7 @@ mod callers;
 mod calls;
 mod events;
 mod interconnect;
+mod lab;
 mod labs;
 mod lending;
 mod library;
@@ -58,6 +60,7 @@ use axum::{
     http::{HeaderValue, request},
     middleware,
     response::Response,
+    routing::any,
 };
 use daemon_channels::{bundles::Bundles, net::Net};
 use daemon_host::host::{AgentHandle, NodeStopping};
@@ -155,6 +158,7 @@ pub struct Parts {
     pub stop: CancellationToken,
     pub gateway: Option<Gateway>,
     pub library: Option<Library>,
+    pub lab: daemon_files::config::Lab,
     pub surroundings: Option<Surroundings>,
 }
 
@@ -179,6 +183,7 @@ impl Parts {
             stop,
             gateway,
             library,
+            lab: daemon_files::config::Lab::default(),
             surroundings,
         }
     }
@@ -191,6 +196,7 @@ struct Inner {
     reader: reader::Reader,
     history: parking_lot::Mutex<history::History>,
     meter: ps::Meter,
+    lab_intents: lab::intents::LabIntents,
     task_values: task_values::Cache,
     /// Held while an application or a job finds its name.
     applying: tokio::sync::Mutex<()>,
@@ -228,6 +234,7 @@ impl State {
                 reader,
                 history: parking_lot::Mutex::default(),
                 meter: ps::Meter::default(),
+                lab_intents: lab::intents::LabIntents::default(),
                 task_values: task_values::Cache::default(),
                 applying: tokio::sync::Mutex::default(),
                 checking: tokio::sync::Mutex::default(),
@@ -244,6 +251,20 @@ impl State {
     /// Returns whether the caller may see and change what belongs to `owner`.
     fn has_access(&self, owner: Option<UserName>) -> bool {
         self.user().is_none() || self.user() == owner
+    }
+
+    /// Returns whether a caller's token, or its membership, is still valid.
+    async fn is_valid(&self, caller: &caller::Caller) -> bool {
+        let Some(node) = caller.member else { return self.0.tokens.is_valid(caller) };
+        let user = self.0.agent.read(move |managers, now| managers.federation.invited_user(&node, now)).await;
+        user.is_ok_and(|user| user == caller.user)
+    }
+
+    /// Waits until a caller's token is revoked or expires, or until its membership ends.
+    async fn ended(&self, caller: &caller::Caller) {
+        while self.is_valid(caller).await {
+            tokio::time::sleep(callers::tokens::CHECK_INTERVAL).await;
+        }
     }
 
     /// Returns the full name that the caller means by `NAME` or `NAME@USER`.
@@ -278,8 +299,11 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
     let watching = tokio::spawn(events::follow(state.clone()));
     let measuring = tokio::spawn(usage::follow(state.clone()));
     let surveying = tokio::spawn(survey::follow(state.clone()));
+    let following_lab = tokio::spawn(lab::intents::follow(state.clone()));
+    let router = router(state.clone());
+    let serving_members = tokio::spawn(lab::serving::serve(state, router.clone()));
     // Served as it is, a router would copy all its routes for each connection.
-    let router = router(state).into_make_service();
+    let router = router.into_make_service();
     let ended = stop.clone();
     let listener = daemon_http::listener::Bounded::new(listener);
     let serving = axum::serve(listener, router).with_graceful_shutdown(async move { ended.cancelled().await });
@@ -292,6 +316,8 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
     watching.abort();
     measuring.abort();
     surveying.abort();
+    following_lab.abort();
+    serving_members.abort();
 }
 
 /// Serves only the metrics, until stopped.
@@ -310,6 +336,8 @@ pub async fn serve_metrics(listener: TcpListener, state: State, stop: Cancellati
 fn router(state: State) -> Router {
     let guarded = calls::guarded(state.0.max_module).into_router();
     let guarded = guarded.layer(middleware::from_fn_with_state(state.clone(), watched::record_reads));
+    let guarded = guarded.layer(middleware::from_fn_with_state(state.clone(), lab::forwarding::route));
+    let guarded = guarded.route(&format!("{}/{{*path}}", schema::LAB_PREFIX), any(lab::forwarding::call));
     let guarded = guarded.layer(middleware::from_fn_with_state(state.clone(), access::authorise));
     guarded
         .merge(calls::public().into_router())

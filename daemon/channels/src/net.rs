@@ -15,7 +15,7 @@ pub mod proxy;
 mod removal;
 pub mod warnings;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use agent::Event;
 use daemon_host::{
@@ -31,9 +31,9 @@ use rear_proto::{
     Code, Refusal, Request, RequestMessage, Response, ResponseMessage, flavour::Party, local::PathNews,
     membership::Role, signed::VerifiedCache, wire::codec,
 };
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
-use transport::{Handle, Membership, Protocol, RequestError, Tunnel};
+use transport::{Handle, Membership, OpenError, Protocol, RequestError, Tunnel};
 
 use self::{hello::HelloTracker, removal::RemovalNotices};
 pub use daemon_views::connections::Connections;
@@ -50,6 +50,8 @@ pub struct Net {
     hellos: HelloTracker,
     connections: Connections,
     removals: RemovalNotices,
+    /// Takes the streams that other nodes open for the API, once that runs.
+    api: Arc<OnceLock<mpsc::Sender<(NodeId, Tunnel)>>>,
     /// Whether to announce this node's addresses to others.
     announce: bool,
     /// Addresses to announce beside those on which it listens.
@@ -60,6 +62,8 @@ pub struct Net {
 const MAX_DIALS: usize = 64;
 /// Members whose addresses are tested at once; each test takes a socket for each address. The others wait.
 const MAX_TESTS: usize = 8;
+/// Streams that may wait for the API; further ones are reset.
+const MAX_API_STREAMS: usize = 256;
 
 /// Accepts the streams of one kind that other nodes open, such as those for a contract's channel.
 pub trait TunnelAcceptor: Send + Sync + 'static {
@@ -89,9 +93,25 @@ impl Net {
             hellos: HelloTracker::default(),
             connections: Connections::default(),
             removals: RemovalNotices::default(),
+            api: Arc::default(),
             announce,
             external,
         }
+    }
+
+    /// Opens a stream for calls to another node's API.
+    ///
+    /// # Errors
+    /// If that node can't be reached.
+    pub async fn open_api(&self, node: NodeId) -> Result<Tunnel, OpenError> {
+        self.handle.open_api(node).await
+    }
+
+    /// Returns the streams that other nodes open for this node's API. Only the first caller gets any.
+    pub fn api_streams(&self) -> mpsc::Receiver<(NodeId, Tunnel)> {
+        let (sender, streams) = mpsc::channel(MAX_API_STREAMS);
+        let _ = self.api.set(sender);
+        streams
     }
 
     /// Returns the addresses over which other nodes are connected.
@@ -290,6 +310,12 @@ impl Net {
                 }
                 Some(transport::Event::OpenedResults { peer, stream }) => {
                     results.admit(peer, stream);
+                    Ok(())
+                }
+                Some(transport::Event::OpenedApi { peer, stream }) => {
+                    if let Some(api) = self.api.get() {
+                        let _ = api.try_send((peer, stream));
+                    }
                     Ok(())
                 }
                 Some(transport::Event::OpenedLibrary { peer, stream }) => {

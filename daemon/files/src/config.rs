@@ -79,6 +79,8 @@ kernel::settings! {
         /// empty if the node only uses other nodes' offers. Enter the total capacity: the node subtracts what is in
         /// use. `tombolo flavours offer FILE` adds offers without a restart.
         pub offer: Vec<Offer>,
+        /// Who looks after the jobs of a lab's members.
+        pub lab: Lab,
         /// Connections to other nodes.
         pub transport: Transport,
         /// Disk space.
@@ -158,6 +160,26 @@ kernel::settings! {
     }
 }
 
+kernel::settings! {
+    /// Settings for the jobs of members that were invited with `--user`. The node that invited such a member can look
+    /// after its jobs, which then continue while the member is offline.
+    #[derive(Debug, Clone, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+    pub struct Lab {
+        /// Whether this member hands its jobs and shells to the node that invited it. That node's operator can read
+        /// their files.
+        pub hand_over_jobs: bool,
+        /// Whether this node looks after the jobs of the members that it has invited for a user.
+        pub accept_jobs: bool,
+    }
+}
+
+impl Default for Lab {
+    fn default() -> Self {
+        Self { hand_over_jobs: false, accept_jobs: true }
+    }
+}
+
 impl Default for Library {
     fn default() -> Self {
         Self { size: Quantity::bytes(32 << 30), kept_share: 10, least_allowance: Quantity::bytes(1 << 30) }
@@ -183,6 +205,7 @@ impl Default for Config {
             gateway: Vec::new(),
             expose: IpAddr::V4(Ipv4Addr::LOCALHOST),
             offer: Vec::new(),
+            lab: Lab::default(),
             transport: Transport::default(),
             storage: Storage::default(),
             library: Library::default(),

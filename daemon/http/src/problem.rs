@@ -5,7 +5,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use daemon_host::host::NodeStopping;
-use daemon_schema::{ApiError, STOPPING, Scope};
+use daemon_schema::{ApiError, LAB_REFUSES, LAB_UNREACHABLE, STOPPING, Scope};
 use daemon_views::page::Page;
 use rear_proto::{Code, Refusal};
 use tokio::task::JoinError;
@@ -68,6 +68,16 @@ impl Problem {
             challenge: None,
             ..Self::unauthorised(false)
         }
+    }
+
+    /// This node accepts no calls from the member that has sent one.
+    pub fn lab_refuses(detail: String) -> Self {
+        Self { reason: LAB_REFUSES, ..Self::denied(detail) }
+    }
+
+    /// The call is for this member's lab, whose node doesn't respond.
+    pub fn lab_unreachable(detail: String) -> Self {
+        Self { detail, reason: LAB_UNREACHABLE, ..Refusal::new(Code::Unavailable, "").into() }
     }
 
     /// The request is not valid HTTP for this path.

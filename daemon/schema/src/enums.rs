@@ -227,3 +227,10 @@ mod tests {
         assert!(!phase.has_ended());
     }
 }
+
+open_enum! {
+    /// Whether a lab's node can look after a member's jobs.
+    LabState {
+        NoLab = "none", Off = "off", Ready = "ready", Unreachable = "unreachable", Refused = "refused",
+    }
+}

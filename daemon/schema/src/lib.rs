@@ -27,7 +27,7 @@
 //! | `gpus.rs` | GPUs, with their use and their faults |
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
-//! | `users.rs` | users and their limits |
+//! | `users.rs`, `lab.rs` | users and their limits; who looks after a member's jobs |
 //! | `process.rs` | the daemon's process |
 //! | `versions.rs` | nodes whose version can't work with this one |
 //! | `enums.rs`, `open_enum.rs` | phases, states and other enumerations; the macro that declares them |
@@ -54,6 +54,7 @@ mod flavours;
 mod gpus;
 mod intents;
 mod jobs;
+mod lab;
 mod lending;
 mod library;
 mod loans;
@@ -126,6 +127,7 @@ pub use jobs::{
     Checkpoint, FailedTask, Failure, FetchedBody, InputBody, JobInput, Position, ResultArchive, Results, RetryBody,
     RunningTask, ScatteredInput, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
 };
+pub use lab::{LAB_PREFIX, Lab};
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};
 pub use library::{
     Architectures, CheckRevisionBody, DeleteFoldersBody, Fetched, FileAttributes, FolderBody, FolderParts,
@@ -148,7 +150,7 @@ pub use partners::{
 };
 pub use peers::{Connection, Peer, Reachability};
 pub use pools::{FormerLab, Pool, PoolBody, PoolInvitation, PoolInvitationBody, PoolLab, PoolRemoval};
-pub use problem::{ApiError, STOPPING};
+pub use problem::{ApiError, LAB_REFUSES, LAB_UNREACHABLE, STOPPING};
 pub use process::{DaemonProcess, VERSION_HEADER};
 pub use ps::{RunningWorkload, StoredWorkload};
 pub use ratings::Rating;

@@ -31,6 +31,10 @@ pub struct ApiError {
 
 /// The `reason` of an error while the daemon stops.
 pub const STOPPING: &str = "Stopping";
+/// The `reason` of an error if the lab's node that looks after a member's jobs doesn't respond.
+pub const LAB_UNREACHABLE: &str = "LabUnreachable";
+/// The `reason` of an error if the lab's node accepts no calls from a member.
+pub const LAB_REFUSES: &str = "LabRefuses";
 
 impl ApiError {
     /// Parses the body of an error response. The result always has a `reason`, even if another server responded.

@@ -466,6 +466,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         id: view.id,
         name: view.name.clone(),
         user: view.user,
+        lab: None,
         phase: view.phase.into(),
         reason: view.reason.clone(),
         state: view.standing.condition.into(),

@@ -13,6 +13,7 @@ use rear_proto::{
     membership::Role,
     operator::{Guarantees, Zone, ZoneId},
     partner::PartnerToken,
+    user::UserName,
 };
 
 use super::Manager;
@@ -217,6 +218,18 @@ impl Manager {
             expires: member.expires,
             revoked: self.own_domain.is_revoked(node),
         })
+    }
+
+    /// Returns the user in whose name a node may call this node's API.
+    ///
+    /// Only current members that this node has invited for a user have one. A temporary member has none, because its
+    /// invitation lies on a machine that others share.
+    pub fn invited_user(&self, node: &NodeId, now: Time) -> Option<UserName> {
+        let is_current = self.own_domain.members().get(node)?.expires > now && !self.own_domain.is_revoked(node);
+        if !is_current || self.own_domain.is_temporary(node) {
+            return None;
+        }
+        self.rosters().user_of_invited(node)
     }
 
     /// Returns this node's status in its domain; `None` without a domain.

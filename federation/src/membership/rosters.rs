@@ -55,6 +55,16 @@ impl Rosters {
         self.rosters.values().rev().find_map(|roster| roster.users.get(&self.me).copied())
     }
 
+    /// Returns the issuer that has invited this node for its user.
+    pub fn inviter(&self) -> Option<NodeId> {
+        self.rosters.iter().rev().find(|(_, roster)| roster.users.contains_key(&self.me)).map(|(issuer, _)| *issuer)
+    }
+
+    /// Returns the user for whom this node has invited another one.
+    pub(crate) fn user_of_invited(&self, node: &NodeId) -> Option<UserName> {
+        self.rosters.get(&self.me)?.users.get(node).copied()
+    }
+
     /// Refuses a node that [`Self::enrol`] would add to a full roster. Invitations for users stop well before that, but
     /// former members return with their users whatever their tokens say.
     pub(crate) fn check_room(

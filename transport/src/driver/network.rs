@@ -411,7 +411,7 @@ impl Driver {
             StreamKind::Relay if !self.shared.pool.contains(&peer) => {
                 tracing::debug!(%peer, "refused to relay: the peer isn't in any of this node's pools");
             }
-            StreamKind::Tunnel | StreamKind::Library | StreamKind::Results | StreamKind::Relay => {
+            StreamKind::Tunnel | StreamKind::Library | StreamKind::Results | StreamKind::Api | StreamKind::Relay => {
                 // Dropping the tunnel resets it, which the peer notices immediately.
                 let permit =
                     state.has_capacity(&self.shared.config.limits).then(|| state.tunnels.clone().try_acquire_owned());
@@ -426,6 +426,7 @@ impl Driver {
                     let _ = queue.try_send(match kind {
                         StreamKind::Library => Event::OpenedLibrary { peer, stream: tunnel },
                         StreamKind::Results => Event::OpenedResults { peer, stream: tunnel },
+                        StreamKind::Api => Event::OpenedApi { peer, stream: tunnel },
                         _ => Event::Opened { peer, tunnel },
                     });
                 }

@@ -100,12 +100,12 @@ impl Tokens {
         let hash = Digest::of(sent.as_bytes());
         let now = (self.clock)();
         if same(sent.as_bytes(), self.admin.as_bytes()) {
-            return Some(Caller { name: None, scope: Scope::Admin, user: None, hash });
+            return Some(Caller { name: None, scope: Scope::Admin, user: None, hash, member: None });
         }
         // The hash of a random token reveals nothing by the time that a comparison takes.
         let stored = self.stored.read();
         let token = stored.iter().find(|token| token.hash == hash && token.expires > now)?;
-        Some(Caller { name: Some(token.name.clone()), scope: token.scope, user: token.user, hash })
+        Some(Caller { name: Some(token.name.clone()), scope: token.scope, user: token.user, hash, member: None })
     }
 
     /// Returns whether a token is still valid.
@@ -124,13 +124,6 @@ impl Tokens {
             .filter(|token| token.code.is_none() && token.expires > now)
             .filter_map(|token| token.user)
             .collect()
-    }
-
-    /// Waits until a token is revoked or expires.
-    pub(crate) async fn ended(&self, caller: &Caller) {
-        while self.is_valid(caller) {
-            tokio::time::sleep(CHECK_INTERVAL).await;
-        }
     }
 
     /// Returns a new token for the members of a group, and ends the one of the previous run.
@@ -324,12 +317,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let tokens = empty(folder.path());
         let caller = tokens.caller(&tokens.issue(Scope::Operate)).unwrap();
-        let mut ended = std::pin::pin!(tokens.ended(&caller));
-        assert!(futures::poll!(&mut ended).is_pending());
+        assert!(tokens.is_valid(&caller));
         tokens.revoke("operate").unwrap();
         let next = tokens.caller(&tokens.issue(Scope::Operate)).unwrap();
         assert_eq!((tokens.is_valid(&caller), tokens.is_valid(&next)), (false, true));
-        ended.await;
     }
 
     #[test]

@@ -282,10 +282,10 @@ pub(crate) async fn exec(
             tokio::select! {
                 () = command_client::relay(TokioIo::new(client), pod) => {}
                 // A shell can stay open for weeks.
-                () = state.0.tokens.ended(&caller) => {}
+                () = state.ended(&caller) => {}
             }
             if let Some(mark) = mark
-                && !state.0.tokens.is_valid(&caller)
+                && !state.is_valid(&caller).await
             {
                 mark.end_processes(&state, &target).await;
             }

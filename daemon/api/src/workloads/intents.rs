@@ -8,6 +8,7 @@ use daemon_http::{
     problem::Problem,
 };
 use daemon_views::{consequences, page::Page};
+use orchestrator::intent::split_name;
 use rear_proto::{Code, Refusal};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -15,6 +16,7 @@ use serde::Deserialize;
 use crate::{
     State,
     answer::{Answer, MAX_WAIT},
+    lab,
     library::folders,
     schema::{self, DeleteQuery, Submitted},
     tables::resolve,
@@ -30,12 +32,27 @@ pub(crate) async fn list(
     state: State,
     UrlQuery(query): UrlQuery<IntentsQuery>,
 ) -> Result<Page<Vec<schema::Intent>>, Problem> {
+    let mut at_lab = lab::intents::current(&state).await;
+    at_lab.retain(|intent| query.name.as_ref().is_none_or(|name| intent.name == split_name(name).0));
     let intents = state.0.reader.intents().await?;
     let name = query.name.map(|name| state.full_name(&name));
     if name.is_none() && state.user().is_none() {
-        return Ok(intents.page());
+        return Ok(with_lab(intents.page(), &at_lab));
     }
-    Ok(intents.list(|view| state.has_access(view.user) && name.as_ref().is_none_or(|name| view.full_name() == *name)))
+    let own =
+        intents.list(|view| state.has_access(view.user) && name.as_ref().is_none_or(|name| view.full_name() == *name));
+    Ok(with_lab(own, &at_lab))
+}
+
+/// Adds the intents that the lab's node looks after to a list of this node's own, in the order of their submission.
+pub(crate) fn with_lab(own: Page<Vec<schema::Intent>>, at_lab: &[schema::Intent]) -> Page<Vec<schema::Intent>> {
+    if at_lab.is_empty() {
+        return own;
+    }
+    let mut all: Vec<schema::Intent> = serde_json::from_value(own.to_value()).unwrap_or_default();
+    all.extend_from_slice(at_lab);
+    all.sort_by_key(|intent| intent.created_at);
+    Page::of(&all)
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -120,7 +120,7 @@ pub(crate) async fn stream(
         let Ok(client) = connection.await else { return };
         tokio::select! {
             () = relay(TokioIo::new(client), provider) => {}
-            () = state.0.tokens.ended(&caller) => {}
+            () = state.ended(&caller) => {}
         }
         if write {
             // If this fails, the workload's next start corrects the figure.

@@ -122,7 +122,8 @@ impl Tokens {
             );
         };
         let scope = if is_of_this_run { login } else { Scope::Read };
-        let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope, user, hash }, code)?;
+        let (token, expires_at) =
+            self.add(Kind::Session, Caller { name: Some(name), scope, user, hash, member: None }, code)?;
         Ok(Session { token, scope, user, expires_at, key: None, reduced: scope < login })
     }
 
@@ -228,6 +229,12 @@ pub(crate) async fn open(
     Extension(caller): Extension<Caller>,
     Json(body): Json<SessionBody>,
 ) -> Answer<SessionCode> {
+    if caller.member.is_some() {
+        // Such a login would outlast the membership.
+        return Err(Problem::denied(
+            "a member can't log in at its lab's node: run `tombolo ui` at the member".to_owned(),
+        ));
+    }
     Ok(axum::Json(state.0.tokens.login_code(caller, body)))
 }
 

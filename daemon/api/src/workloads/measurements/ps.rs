@@ -62,6 +62,7 @@ pub(crate) async fn list(state: State) -> Answer<Vec<RunningWorkload>> {
             }
         }
     }
+    rows.extend(crate::lab::intents::running(&state).await);
     Ok(axum::Json(rows))
 }
 

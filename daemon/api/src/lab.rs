@@ -1,0 +1,16 @@
+//! How a lab's node looks after the jobs of its members, so that these run while a laptop sleeps.
+//!
+//! The member's daemon calls the API of the lab's node over their own connection, with the rights of its user. Such a
+//! job is an ordinary intent of that user there, and the member's managers know nothing of it.
+//!
+//! | file | side | purpose |
+//! |---|---|---|
+//! | `calling.rs` | member | sends a call to the lab's node |
+//! | `forwarding.rs` | member | chooses the calls that go there |
+//! | `intents.rs` | member | keeps a copy of the user's intents there, for lists and events |
+//! | `serving.rs` | lab | answers the calls of members |
+
+pub(crate) mod calling;
+pub(crate) mod forwarding;
+pub(crate) mod intents;
+pub(crate) mod serving;

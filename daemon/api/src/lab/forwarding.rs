@@ -1,0 +1,105 @@
+//! Passes calls on to the lab's node: those under `/lab`, and those on an intent that it looks after.
+
+use axum::{
+    Extension, RequestExt as _,
+    extract::{MatchedPath, RawPathParams, Request},
+    http::{HeaderValue, Method, StatusCode, header},
+    middleware::Next,
+    response::{IntoResponse as _, Response},
+};
+use daemon_http::problem::Problem;
+use hyper_util::rt::TokioIo;
+
+use super::{
+    calling::{LabNode, SCOPE_HEADER},
+    intents,
+};
+use crate::{
+    State,
+    callers::caller::Caller,
+    schema::{Intent, LAB_PREFIX},
+    tables::resolve,
+};
+
+const INTENT_ROUTE: &str = "/v1/intents/{id}";
+/// The ports of a member's workloads open on the member's machine, whoever looks after the workloads.
+const PORT_ROUTES: &str = "/v1/intents/{id}/ports";
+
+/// `/lab/…`: makes any call at the lab's node.
+pub(crate) async fn call(
+    state: State,
+    Extension(caller): Extension<Caller>,
+    mut request: Request,
+) -> Result<Response, Problem> {
+    let lab = LabNode::in_use(&state).await;
+    let lab = lab.ok_or_else(|| Problem::not_found("no lab's node looks after this node's jobs"))?;
+    let path = request.uri().path_and_query().and_then(|path| path.as_str().strip_prefix(LAB_PREFIX)?.parse().ok());
+    *request.uri_mut() = path.ok_or_else(|| Problem::not_found("unknown path"))?;
+    forward(&state, &lab, caller, request).await
+}
+
+/// Sends a call on an intent to the node that looks after that intent.
+pub(crate) async fn route(
+    state: State,
+    Extension(caller): Extension<Caller>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    let shows_intent = route == INTENT_ROUTE && request.method() == Method::GET;
+    let is_on_intent = route.starts_with(INTENT_ROUTE) && !route.starts_with(PORT_ROUTES);
+    let lab = if is_on_intent { LabNode::in_use(&state).await } else { None };
+    let Some(lab) = lab else { return Ok(next.run(request).await) };
+    let parameters = request.extract_parts::<RawPathParams>().await.ok();
+    let wanted = parameters.as_ref().and_then(|all| all.iter().next()).map_or("", |(_, value)| value);
+    if !is_at_lab(&state, wanted).await? {
+        return Ok(next.run(request).await);
+    }
+
+    let response = forward(&state, &lab, caller, request).await?;
+    if !shows_intent || response.status() != StatusCode::OK {
+        return Ok(response);
+    }
+    let mut intent: Intent = lab.parse(response.into_body()).await?;
+    intents::localise(&lab, &mut intent);
+    Ok(axum::Json(intent).into_response())
+}
+
+/// Returns whether a text refers to an intent of the lab's node, rather than to one of this node.
+async fn is_at_lab(state: &State, wanted: &str) -> Result<bool, Problem> {
+    let own = state.0.reader.intents().await?;
+    let Some(here) = resolve::intent(state, wanted).await.ok().and_then(|id| own.get(&id)) else {
+        // A text that matches several intents here gets its error from this node.
+        return Ok(!own.views().any(|view| view.id.to_string().starts_with(wanted.trim())));
+    };
+    if here.name != wanted.trim() || !here.phase.has_ended() {
+        return Ok(false);
+    }
+    // An ended intent leaves its name to a later one.
+    let later = intents::current(state).await;
+    Ok(later.iter().any(|intent| intent.name == here.name && intent.created_at > Some(here.arrived)))
+}
+
+async fn forward(state: &State, lab: &LabNode, caller: Caller, mut request: Request) -> Result<Response, Problem> {
+    let client = hyper::upgrade::on(&mut request);
+    let scope =
+        HeaderValue::try_from(caller.scope.to_string()).map_err(|error| Problem::internal(error.to_string()))?;
+    request.headers_mut().remove(header::AUTHORIZATION);
+    request.headers_mut().insert(SCOPE_HEADER, scope);
+    let mut response = lab.send(state, request).await?;
+
+    if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let server = hyper::upgrade::on(&mut response);
+        let state = state.clone();
+        tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(async move {
+            let Ok((client, server)) = tokio::try_join!(client, server) else { return };
+            let mut client = TokioIo::new(client);
+            let mut server = TokioIo::new(server);
+            tokio::select! {
+                _ = proxying::forward(&mut client, &mut server) => {}
+                () = state.ended(&caller) => {}
+            }
+        }));
+    }
+    Ok(response)
+}

@@ -1,0 +1,126 @@
+//! The intents that this member's user has at the lab's node, as a copy that follows their changes.
+
+use std::time::Duration;
+
+use agent::Watch;
+use futures::StreamExt as _;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+use super::calling::{LIST_TIMEOUT, LabError, LabNode};
+use crate::{
+    State,
+    answer::Answer,
+    schema::{Condition, Intent, Lab, LabState, RunningWorkload},
+};
+
+/// The shortest time between two copies of the list. A running job changes all the time.
+const COPY_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause before the next attempt to follow the lab's events.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// `ps` measures the workloads first.
+const PS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The latest copy of the list.
+pub(crate) type LabIntents = watch::Sender<Vec<Intent>>;
+
+/// Adapts an intent of the lab's node to the member that shows it.
+pub(super) fn localise(lab: &LabNode, intent: &mut Intent) {
+    intent.lab = Some(lab.name.clone());
+}
+
+/// Returns the user's intents at the lab's node, or the last known ones if it doesn't respond.
+pub(crate) async fn current(state: &State) -> Vec<Intent> {
+    if let Some(lab) = LabNode::in_use(state).await {
+        // A failure shows in the rows.
+        let _ = refresh(state, &lab).await;
+    }
+    state.0.lab_intents.borrow().clone()
+}
+
+/// Copies the list again, and tells the clients of this node what has changed.
+async fn refresh(state: &State, lab: &LabNode) -> Result<(), LabError> {
+    let listed = timeout(LIST_TIMEOUT, lab.read::<Vec<Intent>>(state, "/v1/intents")).await;
+    let listed = listed.unwrap_or_else(|elapsed| Err(lab.unreachable(elapsed)));
+    let (intents, result) = match listed {
+        Ok(mut intents) => {
+            intents.iter_mut().for_each(|intent| localise(lab, intent));
+            (intents, Ok(()))
+        }
+        Err(error) => {
+            let (LabError::Unreachable(problem) | LabError::Refused(problem)) = &error;
+            let mut intents = state.0.lab_intents.borrow().clone();
+            for intent in intents.iter_mut().filter(|intent| !intent.phase.has_ended()) {
+                intent.state = Condition::Silent;
+                intent.problem = Some(problem.clone());
+            }
+            (intents, Err(error))
+        }
+    };
+
+    let before = state.0.lab_intents.send_replace(intents.clone());
+    let changed = intents.iter().filter(|intent| !before.contains(intent));
+    let gone = before.iter().filter(|old| intents.iter().all(|intent| intent.id != old.id));
+    for intent in changed.chain(gone) {
+        state.0.seen.record(Watch::Intent(intent.id));
+    }
+    result
+}
+
+/// Keeps the copy current.
+pub(crate) async fn follow(state: State) {
+    while state.0.lab.hand_over_jobs {
+        if let Some(lab) = LabNode::in_use(&state).await {
+            if let Ok(events) = lab.get(&state, "/v1/events").await {
+                follow_events(&state, &lab, events).await;
+            }
+            let _ = refresh(&state, &lab).await;
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Copies the list after each batch of events, until their stream ends.
+async fn follow_events(state: &State, lab: &LabNode, events: axum::body::Body) {
+    // A line that starts with a colon only keeps the stream alive.
+    let events = events.into_data_stream().take_while(|chunk| std::future::ready(chunk.is_ok()));
+    let events = events.filter(|chunk| std::future::ready(chunk.as_ref().is_ok_and(|line| !line.starts_with(b":"))));
+    let mut batches = events.ready_chunks(1024);
+    while refresh(state, lab).await.is_ok() {
+        sleep(COPY_INTERVAL).await;
+        if batches.next().await.is_none() {
+            return;
+        }
+    }
+}
+
+/// Returns the running workloads of the user's intents at the lab's node.
+pub(crate) async fn running(state: &State) -> Vec<RunningWorkload> {
+    let Some(lab) = LabNode::in_use(state).await else { return Vec::new() };
+    if refresh(state, &lab).await.is_err() {
+        return Vec::new();
+    }
+    let Ok(Ok(mut rows)) = timeout(PS_TIMEOUT, lab.read::<Vec<RunningWorkload>>(state, "/v1/ps")).await else {
+        return Vec::new();
+    };
+    let intents = state.0.lab_intents.borrow();
+    rows.retain(|row| intents.iter().any(|intent| row.intent == Some(intent.id)));
+    rows
+}
+
+/// `GET /v1/lab`.
+pub(crate) async fn status(state: State) -> Answer<Lab> {
+    let lab = state.0.agent.read(|managers, _| LabNode::of(managers)).await?;
+    let (lab_state, reason) = match &lab {
+        None => (LabState::NoLab, None),
+        Some(_) if !state.0.lab.hand_over_jobs => (LabState::Off, None),
+        Some(lab) => match refresh(&state, lab).await {
+            Ok(()) => (LabState::Ready, None),
+            Err(LabError::Unreachable(reason)) => (LabState::Unreachable, Some(reason)),
+            Err(LabError::Refused(reason)) => (LabState::Refused, Some(reason)),
+        },
+    };
+    Ok(axum::Json(Lab { node: lab.map(|lab| lab.name), state: lab_state, reason }))
+}
