@@ -1,4 +1,4 @@
-//! Rewrites zones, descriptions and partner links, whose optional fields were in maps of numbered byte strings.
+//! Rewrites zones, descriptions and relationships, whose optional fields were in maps of numbered byte strings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -105,7 +105,7 @@ impl From<OldStatement> for Statement {
 type OldHttpPartner = (String, [u8; 32], String, String, BTreeSet<ZoneId>);
 
 #[derive(Deserialize)]
-struct OldLink {
+struct OldRelationship {
     name: String,
     ours: OldStatement,
     acknowledged: Option<Epoch>,
@@ -131,9 +131,9 @@ pub(crate) fn zone(bytes: &[u8]) -> Result<Vec<u8>, String> {
     Ok(codec::encode(&Zone { info: info.into(), nodes }))
 }
 
-/// Turns version 3 of a partner link into version 4.
-pub(crate) fn link(bytes: &[u8]) -> Result<Vec<u8>, String> {
-    let old: OldLink = decode(bytes)?;
+/// Turns version 3 of a relationship into version 4.
+pub(crate) fn relationship(bytes: &[u8]) -> Result<Vec<u8>, String> {
+    let old: OldRelationship = decode(bytes)?;
     let appended = (old.theirs.as_ref().and_then(OldStatement::partial_description), old.ours.has_ended_loan());
     let statements = (Statement::from(old.ours), old.acknowledged, old.theirs.map(Statement::from));
     let contact = (old.dial, old.web.map(|web| (web, old.certificates.unwrap_or_default())));
@@ -143,7 +143,7 @@ pub(crate) fn link(bytes: &[u8]) -> Result<Vec<u8>, String> {
 
 /// Turns version 1 of another supernode's zones and partners into version 2.
 pub(crate) fn replica(bytes: &[u8]) -> Result<Vec<u8>, String> {
-    // The list of links was always empty, because they have rows of their own.
+    // The list of relationships was always empty, because they have rows of their own.
     type Old = (Epoch, Option<OldFederator>, Vec<(OldZoneInfo, Nodes)>, Vec<DomainKey>, Vec<()>, Numbered);
     let (number, federator, zones, partners, _, numbered): Old = decode(bytes)?;
     Ok(codec::encode(&ManagedState {
@@ -157,8 +157,8 @@ pub(crate) fn replica(bytes: &[u8]) -> Result<Vec<u8>, String> {
     }))
 }
 
-/// Turns version 1 of another supernode's partner link into version 2.
-pub(crate) fn replicated_link(bytes: &[u8]) -> Result<Vec<u8>, String> {
+/// Turns version 1 of another supernode's relationship into version 2.
+pub(crate) fn replicated_relationship(bytes: &[u8]) -> Result<Vec<u8>, String> {
     let (partner, name, ours, theirs, quotas): (_, _, OldStatement, Option<OldStatement>, _) = decode(bytes)?;
     let web = ours.numbered.pieces(100);
     Ok(codec::encode(&PartnerLinkState {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn partner_links_keep_their_pools_loans_and_certificates() {
+    fn relationships_keep_their_pools_loans_and_certificates() {
         let [beta, chem, provider, gamma]: [Relationship; 4] = rows("edge/").try_into().unwrap();
         let ours = beta.statement();
         assert_eq!(Vec::from_iter(ours.federation_zones.values()), [&Origin::Federation]);
@@ -231,8 +231,12 @@ mod tests {
         assert_eq!(Vec::from_iter(state.written_names.values()), ["Gamma_East"]);
         assert_eq!(Vec::from_iter(state.federation_shares.keys().map(|(zone, _)| zone)), [&state.zones[0].info.id]);
 
-        let links = rows::<Relationship>("edge/");
-        state.dealings = links.iter().zip(&state.partners).map(|(link, partner)| link.replica(*partner)).collect();
+        let relationships = rows::<Relationship>("edge/");
+        state.dealings = relationships
+            .iter()
+            .zip(&state.partners)
+            .map(|(relationship, partner)| relationship.replica(*partner))
+            .collect();
         assert_eq!(state.dealings, rows::<PartnerLinkState>("keptdealing/"));
         RequestMessage { request: Request::Keeping(Box::new(state)), tell: false }.validate().unwrap();
     }

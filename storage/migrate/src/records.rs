@@ -61,11 +61,13 @@ pub(crate) fn steps(table: Table, key: &[u8]) -> &'static [Step] {
         Table::Tokens => &[Append(1), Append(1)],
         // Version 3 replaced the optional loan by an enum whose first two variants have the same encoding.
         Table::Partners if key.starts_with(b"invite/") => &[Append(1), Append(0)],
-        Table::Interconnect if key.starts_with(b"edge/") => &[Append(1), Append(2), Convert(interconnect::link)],
+        Table::Interconnect if key.starts_with(b"edge/") => {
+            &[Append(1), Append(2), Convert(interconnect::relationship)]
+        }
         Table::Interconnect if key == b"self" => &[Convert(interconnect::federator)],
         Table::Interconnect if key.starts_with(b"zone/") => &[Convert(interconnect::zone)],
         Table::Interconnect if key.starts_with(b"kept/") => &[Convert(interconnect::replica)],
-        Table::Interconnect if key.starts_with(b"keptdealing/") => &[Convert(interconnect::replicated_link)],
+        Table::Interconnect if key.starts_with(b"keptdealing/") => &[Convert(interconnect::replicated_relationship)],
         Table::Subscriptions => {
             &[Convert(subscriptions::subscribe_to_all_flavours), Convert(subscriptions::unpack_gpu_filters)]
         }
