@@ -92,7 +92,6 @@ fn jobs_that_cannot_have_tasks_are_refused_with_a_remedy() {
         .replace("\nspec:", "\nspec:\n  schedule: '@daily'\n  jobTemplate:\n    spec:");
     for (text, remedy) in [
         (scheduled, "submit it as a Job"),
-        (documents(&[&job(spec, kept, mount), claim]), "use emptyDir"),
         (job(spec, &file, mount), "use the variable JOB_COMPLETION_INDEX"),
         (job(spec, "subdomain: all", ""), "remove the subdomain"),
         (job(spec, "", "args: ['echo ${#}']"), "move that text into a script"),
@@ -105,6 +104,7 @@ fn jobs_that_cannot_have_tasks_are_refused_with_a_remedy() {
         let error = refused(&text.replace("COUNT", "65"));
         assert!(error.contains(&format!("{remedy}, or use at most 64")), "{error}");
     }
+    assert!(refused(&documents(&[&job(&spec.replace("COUNT", "4"), kept, mount), claim])).contains("use emptyDir"));
     converted(&job("completions: 2", "", "").replace("name: sum", &format!("name: {}", "s".repeat(50))));
 }
 
