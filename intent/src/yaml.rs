@@ -202,10 +202,19 @@ pub fn read(text: &str, limits: Limits) -> Result<Vec<Node>, SyntaxError> {
         let why = why.lines().next().unwrap_or("invalid YAML").trim_end_matches('.');
         // The error has the position separately.
         let why = why.rfind(" at line ").map_or(why, |at| &why[..at]);
-        SyntaxError { at: error.location().and_then(position), why: why.to_owned() }
+        let mut why = why.to_owned();
+        // Such a space is invisible, and the parser often fails only on a later line.
+        if let Some(index) = text.lines().position(has_misplaced_no_break_space) {
+            why += &format!("; line {} has a no-break space: replace it with an ordinary space", index + 1);
+        }
+        SyntaxError { at: error.location().and_then(position), why }
     })?;
     documents.iter_mut().for_each(|document| document.restore_spelling(text));
     Ok(documents)
+}
+
+fn has_misplaced_no_break_space(line: &str) -> bool {
+    line.trim_start_matches(' ').starts_with('\u{a0}') || line.contains(":\u{a0}")
 }
 
 fn position(location: Location) -> Option<(u64, u64)> {
@@ -290,7 +299,7 @@ impl<'de> Visitor<'de> for AnyValue {
         while let Some(key) = map.next_key::<String>()? {
             // Web pages indent with this character. YAML would take it for a part of the key, and lose the nesting.
             if key.starts_with('\u{a0}') {
-                return Err(serde::de::Error::custom("a key is indented with a no-break space: use ordinary spaces"));
+                return Err(serde::de::Error::custom("a key starts with a no-break space"));
             }
             entries.push((key, map.next_value()?));
         }

@@ -15,6 +15,14 @@ fn texts_with_other_versions_are_objects_of_kubernetes() {
 }
 
 #[test]
+fn no_break_spaces_in_the_place_of_spaces_are_named() {
+    for text in ["apiVersion: v1\nkind:\u{a0}Pod\nspec: {}\n", "apiVersion: v1\nspec:\n\u{a0}\u{a0}hostname: a\n"] {
+        let error = convert("app", &[("a.yaml".to_owned(), text.to_owned())], || [0; 32]).unwrap_err();
+        assert!(error.to_string().contains("no-break space"), "{error}");
+    }
+}
+
+#[test]
 fn line_ends_tabs_and_empty_documents_change_nothing() {
     let text = documents(&["# generated", "", &deployment("", "ports: [{ containerPort: 80 }]"), ""]);
     let plain = converted(&text);
