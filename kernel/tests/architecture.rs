@@ -118,7 +118,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("apptainer", &["kernel", "rear-proto", "driver", "gpus", "pod-streams"]),
     ("memory-cluster", &["kernel"]),
     ("ledger", &["rear-proto"]),
-    ("migrate", &["kernel", "rear-proto", "intent", "orchestrator", "rear", "discovery", "ledger"]),
+    ("migrate", &["kernel", "rear-proto", "intent", "orchestrator", "rear", "discovery", "federation", "ledger"]),
     ("archive", &["kernel"]),
     ("durable", &["kernel", "system"]),
     ("volume-sync", &["rear-proto", "system", "durable", "archive"]),
