@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn the_row_of_a_job_keeps_its_encoding() {
-        let read = record::decode(Table::Tasks, &[5, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0]).ok();
+        let read = record::decode(Table::Tasks, &[6, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0]).ok();
         assert_eq!(
             read,
             Some(JobRecord {
