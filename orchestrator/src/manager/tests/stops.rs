@@ -180,6 +180,7 @@ fn a_start_tells_the_provider_whether_the_log_of_the_stopped_run_has_arrived() {
         release(&mut harness, 1);
         harness.restart();
         let (RequestId(request), _) = asked(&control(&mut harness, UserCommand::Start(Vec::new()))).expect("an order");
-        assert_eq!(options(&sell(&mut harness, request, 5)).has_earlier_log, has_arrived);
+        sell(&mut harness, request, 5);
+        assert_eq!(options(&confirm(&mut harness, request)).has_earlier_log, has_arrived);
     }
 }
