@@ -99,6 +99,7 @@ impl Daemon {
                     jobs: node.jobs.clone(),
                     backups: start_volumes(&node, data.volume_backups(), config.storage.floor_mib),
                     public_ports: node.public_ports.clone(),
+                    expose: node.expose.clone(),
                     data: data.path().to_owned(),
                     repaired: Arc::clone(&repaired),
                     cluster: node.cluster.clone().map(|provider| Arc::new(provider) as _),

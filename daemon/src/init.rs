@@ -85,6 +85,8 @@ pub struct CreatedNode {
     pub offered: Option<Resources>,
     /// Set if it has joined with an invitation for temporary nodes.
     pub temporary: Option<TemporaryMembership>,
+    /// Whether the node that has invited it looks after its jobs.
+    pub hands_over_jobs: bool,
 }
 
 /// The membership of a temporary node.
@@ -121,7 +123,7 @@ pub fn init<'a>(
                 let _ = fs::remove_dir_all(data.path());
             }
         })?;
-        let PreparedNode { mut ledger, secret, config } = prepared;
+        let PreparedNode { mut ledger, secret, mut config } = prepared;
         let signer = Signer::from_secret(&secret);
         let mut temporary = None;
         let (rows, name, founded) = match domain {
@@ -140,6 +142,10 @@ pub fn init<'a>(
                 let joined = join(&secret, &signer, &token).await?;
                 let mark = joined.credentials.certificate.claimed().and_then(|certificate| certificate.temporary);
                 temporary = mark.map(|member| TemporaryMembership { user: member.user });
+                if joined.has_user {
+                    config.lab.hand_over_jobs = true;
+                    data.replace(&data.config(), config.to_text().as_bytes())?;
+                }
                 (genesis::joined(&token, signer.id(), &joined, clock::wall())?, token.domain, false)
             }
         };
@@ -149,7 +155,8 @@ pub fn init<'a>(
         let has_usual_port = listening::choose_usual_port(&data.listened());
         data.commit_key()?;
         let offered = config.offer.iter().map(|offer| offer.base).reduce(|sum, base| sum.saturating_add(&base));
-        Ok(CreatedNode { id: signer.id(), domain: name, founded, has_usual_port, offered, temporary })
+        let hands_over_jobs = config.lab.hand_over_jobs;
+        Ok(CreatedNode { id: signer.id(), domain: name, founded, has_usual_port, offered, temporary, hands_over_jobs })
     })
 }
 

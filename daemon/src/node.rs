@@ -131,7 +131,7 @@ pub struct RunningNode {
     ended: Option<Result<Result<Box<Agent>, HostError>, tokio::task::JoinError>>,
     transport: transport::Handle,
     pub(crate) backends: Arc<Backends>,
-    expose: Expose,
+    pub(crate) expose: Expose,
 }
 
 impl RunningNode {

@@ -184,7 +184,8 @@ impl Manager {
             FederationRequest::Hello(hello) => self.handle_hello(cx, from, &hello),
             FederationRequest::Join(join) => {
                 let certificate = self.certify_node(cx, from, &join)?;
-                Ok(self.own_domain.joined(&self.peers, cx.now, &from, certificate))
+                let has_user = self.invited_user(&from, cx.now).is_some();
+                Ok(self.own_domain.joined(&self.peers, cx.now, &from, certificate, has_user))
             }
             FederationRequest::Accept(accept) => self.accept_domain(cx, from, *accept).map(Response::Accepted),
             FederationRequest::Partners(partners) => self.handle_partners(cx, from, *partners),

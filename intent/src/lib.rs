@@ -167,6 +167,9 @@ pub struct Intent {
     /// Services of other nodes that its workloads use.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub uses: Vec<UsedService>,
+    /// Whether its ports open at the member that has submitted it, and not on this machine. The API sets this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forwards_ports: bool,
 }
 
 /// One workload of an intent, with its number of replicas.
@@ -320,6 +323,7 @@ impl Intent {
             schedules: Vec::new(),
             run: None,
             uses: Vec::new(),
+            forwards_ports: false,
         }
     }
 

@@ -205,6 +205,7 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
         schedules: Vec::new(),
         run: None,
         uses: spec.each("uses", read_use)?,
+        forwards_ports: false,
         user: None,
     };
     intent.check().map_err(|invalid| root.fail_at(&invalid.path, invalid.why))?;

@@ -105,6 +105,7 @@ impl Intent {
             within: None,
             schedules: Vec::new(),
             run: Some(run),
+            forwards_ports: self.forwards_ports,
             uses: Vec::new(),
         }
     }

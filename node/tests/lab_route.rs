@@ -11,7 +11,7 @@ use crate::{
 
 const HAND_OVER: &str = "[lab]\nhand-over-jobs = true\n";
 
-async fn lab(sandbox: &Sandbox, settings: &str) -> Node {
+pub(crate) async fn lab(sandbox: &Sandbox, settings: &str) -> Node {
     sandbox.create_domain("lab", "test", &format!("{}{settings}", offer("4", "4Gi", 8))).await.unwrap()
 }
 
@@ -26,7 +26,7 @@ async fn member(sandbox: &Sandbox, lab: &Node, name: &str, options: &[&str]) -> 
     member
 }
 
-async fn laptop_of_ana(sandbox: &Sandbox, lab: &Node, state: &str) -> Node {
+pub(crate) async fn laptop_of_ana(sandbox: &Sandbox, lab: &Node, state: &str) -> Node {
     let laptop = member(sandbox, lab, "laptop", &["--user", "ana"]).await;
     laptop.until("/v1/lab", |lab| lab["state"] == state).await.unwrap();
     laptop

@@ -9,13 +9,13 @@ use crate::{
     support::{self, FAST, Pair, ask_until, fetch, offer, page, rows, running, text},
 };
 
-pub struct User<'a> {
+pub(crate) struct User<'a> {
     node: &'a Node,
     token: String,
 }
 
 impl<'a> User<'a> {
-    pub async fn new(node: &'a Node, name: &str) -> Self {
+    pub(crate) async fn new(node: &'a Node, name: &str) -> Self {
         let token = node.expect(&["token", "create", name, "--user", name, "--scope", "operate"]).await.unwrap();
         Self { node, token: token.trim().to_owned() }
     }
@@ -26,7 +26,7 @@ impl<'a> User<'a> {
         if done.status.success() { Ok(text(&done.stdout)) } else { Err(text(&done.stderr)) }
     }
 
-    pub async fn submit(&self, sandbox: &Sandbox) -> Result<String, String> {
+    pub(crate) async fn submit(&self, sandbox: &Sandbox) -> Result<String, String> {
         self.run(&["submit", "--replace", page(sandbox, "app").to_str().unwrap()]).await
     }
 

@@ -245,15 +245,18 @@ pub struct Joined {
     pub peers: Vec<Party>,
     /// The secret that the domain's supernodes share. Only a supernode gets it.
     pub secret: Option<[u8; 32]>,
+    /// Whether the issuer has invited the node for a user, as a lasting member.
+    #[serde(default)]
+    pub has_user: bool,
 }
 
 impl std::fmt::Debug for Joined {
     /// Prints all fields except the secret, which must not appear in logs.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { credentials, descriptor, peers, secret: _ } = self;
+        let Self { credentials, descriptor, peers, secret: _, has_user } = self;
         let mut shown = f.debug_struct("Joined");
         shown.field("credentials", credentials).field("descriptor", descriptor).field("peers", peers);
-        shown.finish_non_exhaustive()
+        shown.field("has_user", has_user).finish_non_exhaustive()
     }
 }
 

@@ -174,7 +174,7 @@ pub(super) async fn authorise(state: State, mut request: Request, next: Next) ->
     let Some(caller) = member.or_else(|| state.0.tokens.caller(sent?)) else {
         return Err(Problem::unauthorised(sent.is_some()));
     };
-    let state = State(state.0, caller.user);
+    let state = State(state.0, caller.user, caller.member);
     request.extensions_mut().insert(caller);
     let (mut parts, body) = request.into_parts();
     user_rights::check(&state, &mut parts).await?;

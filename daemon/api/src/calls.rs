@@ -156,6 +156,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/intents/{id}/files", inside::write, "Unpacks a tar archive into a folder of a container")
         .post(Operate, "/v1/intents/{id}/restart", inside::restart, "Restarts workloads on their current providers")
         .get(Read, "/v1/intents/{id}/services", ports::with_services, "An intent's services and their published ports")
+        .get(Operate, "/v1/intents/{id}/connect", lab::ports::connect, "Upgrades to a connection to a workload's port")
         .post(Admin, "/v1/intents/{id}/ports/open", ports::open, "Opens a published port to other machines")
         .post(Admin, "/v1/intents/{id}/ports/close", ports::close, "Closes a port to other machines again")
         .post(Operate, "/v1/intents/{id}/services/stop", lifecycle::stop, "Stops services, and keeps their data")
@@ -397,6 +398,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
     let blobs = Routes::new()
         .group("Library")
         .post(Operate, "/v1/library/blobs", library::upload, "Stores a file")
+        .post(Operate, "/v1/library/uploads", library::uploads::begin, "Returns how much of a file has arrived, and makes room for the rest")
+        .put(Operate, "/v1/library/uploads/{digest}", library::uploads::resume, "Stores the rest of a file; what has arrived stays for a day")
         .limit(DefaultBodyLimit::disable());
     let components = Routes::new()
         .group("Intents")

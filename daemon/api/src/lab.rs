@@ -8,9 +8,13 @@
 //! | `calling.rs` | member | sends a call to the lab's node |
 //! | `forwarding.rs` | member | chooses the calls that go there |
 //! | `intents.rs` | member | keeps a copy of the user's intents there, for lists and events |
+//! | `ports.rs` | both | carries the connections to a job's ports, which open at the member |
+//! | `stream.rs` | both | compresses the stream of a call |
 //! | `serving.rs` | lab | answers the calls of members |
 
 pub(crate) mod calling;
 pub(crate) mod forwarding;
 pub(crate) mod intents;
+pub(crate) mod ports;
 pub(crate) mod serving;
+mod stream;

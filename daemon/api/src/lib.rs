@@ -97,9 +97,9 @@ use workloads::{
 /// How long open requests may continue during shutdown.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Shared state of the handlers, and the user who is calling.
+/// Shared state of the handlers, the user who is calling, and the member that has forwarded the call.
 #[derive(Clone)]
-pub struct State(Arc<Inner>, Option<UserName>);
+pub struct State(Arc<Inner>, Option<UserName>, Option<NodeId>);
 
 /// Returns the warning about damaged and missing files, for which it looks at the disk.
 pub type Repaired = Arc<dyn Fn() -> Option<federation::Warning> + Send + Sync>;
@@ -128,6 +128,8 @@ pub struct Surroundings {
     pub jobs: daemon_jobs::Jobs,
     /// The ports that its user has opened to other machines.
     pub public_ports: daemon_channels::expose::PublicPorts,
+    /// The local ports of its workloads.
+    pub expose: daemon_channels::expose::Expose,
     /// The backups of its applications' volumes.
     pub backups: Arc<daemon_volumes::Backups>,
     /// Its data directory.
@@ -197,6 +199,8 @@ struct Inner {
     history: parking_lot::Mutex<history::History>,
     meter: ps::Meter,
     lab_intents: lab::intents::LabIntents,
+    /// Whether the latest attempt to copy those has failed.
+    is_lab_away: std::sync::atomic::AtomicBool,
     task_values: task_values::Cache,
     /// Held while an application or a job finds its name.
     applying: tokio::sync::Mutex<()>,
@@ -216,7 +220,8 @@ impl FromRequestParts<Self> for State {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut request::Parts, state: &Self) -> Result<Self, Infallible> {
-        Ok(Self(Arc::clone(&state.0), parts.extensions.get::<caller::Caller>().and_then(|caller| caller.user)))
+        let caller = parts.extensions.get::<caller::Caller>();
+        Ok(Self(Arc::clone(&state.0), caller.and_then(|caller| caller.user), caller.and_then(|caller| caller.member)))
     }
 }
 
@@ -235,10 +240,12 @@ impl State {
                 history: parking_lot::Mutex::default(),
                 meter: ps::Meter::default(),
                 lab_intents: lab::intents::LabIntents::default(),
+                is_lab_away: false.into(),
                 task_values: task_values::Cache::default(),
                 applying: tokio::sync::Mutex::default(),
                 checking: tokio::sync::Mutex::default(),
             }),
+            None,
             None,
         )
     }
@@ -246,6 +253,11 @@ impl State {
     /// Returns the user of the request's token.
     const fn user(&self) -> Option<UserName> {
         self.1
+    }
+
+    /// Returns whether a member's daemon has forwarded the call.
+    const fn is_from_member(&self) -> bool {
+        self.2.is_some()
     }
 
     /// Returns whether the caller may see and change what belongs to `owner`.

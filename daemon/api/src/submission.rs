@@ -56,7 +56,9 @@ pub(super) async fn create(
         let all = state.0.reader.intents().await?;
         let own = || all.views().filter(|view| view.user == state.user());
         if query.unique_name {
-            make_unique(&mut intent, &Vec::from_iter(own().map(|view| &*view.name)));
+            let at_lab = state.0.lab_intents.borrow();
+            let taken = own().map(|view| &*view.name).chain(at_lab.iter().map(|intent| &*intent.name));
+            make_unique(&mut intent, &Vec::from_iter(taken));
         }
         let namesakes = own().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
         let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id);

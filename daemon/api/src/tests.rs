@@ -42,7 +42,7 @@ const OPERATE: &str = "
     DELETE /v1/intents/{id} /v1/intents/{id}/data
     GET    /v1/intents/{id}/logs /v1/intents/{id}/exec /v1/intents/{id}/files /v1/intents/{id}/output
     GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest} /v1/intents/{id}/download
-    GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task}
+    GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task} /v1/intents/{id}/connect
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
     POST   /v1/intents/{id}/stop /v1/intents/{id}/retry /v1/intents/{id}/fetched
@@ -59,6 +59,8 @@ const OPERATE: &str = "
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run
     DELETE /v1/subscriptions/{id} /v1/library/subscriptions/{id}
     GET    /v1/library/blobs/{digest}
+    POST   /v1/library/uploads
+    PUT    /v1/library/uploads/{digest}
     POST   /v1/library/images /v1/local-images /v1/library/parts /v1/library/room /v1/library/folders /v1/architectures
     POST   /v1/library/blobs /v1/library/check /v1/library/revisions /v1/library/files /v1/library/fetch";
 

@@ -9,6 +9,7 @@
 //! | `handover.rs` | passes an open port to its next owner |
 //! | `addresses.rs` | keeps one port open for all replicas of a workload |
 //! | `public.rs` | opens single ports to other machines |
+//! | `forwarded.rs` | opens the ports of workloads that another node looks after |
 //! | `spread.rs` | chooses the replica for each of its connections |
 //! | `udp.rs` | UDP ports, whose senders count as connections |
 //! | `client.rs` | wraps the client's connection |
@@ -16,6 +17,7 @@
 
 mod addresses;
 mod client;
+pub mod forwarded;
 mod handover;
 mod navigation;
 mod opening;
@@ -46,6 +48,7 @@ pub(crate) use self::client::Client;
 pub use self::public::PublicPorts;
 use self::{
     client::WorkloadError,
+    forwarded::ForwardedPorts,
     handover::{Destination, OpenPort, OpenPorts, Owner, Replicas, ServedPort},
 };
 
@@ -173,6 +176,7 @@ pub struct Expose {
     open: Arc<Mutex<BTreeMap<RequestId, Opened>>>,
     ports: OpenPorts,
     public: PublicPorts,
+    forwarded: ForwardedPorts,
 }
 
 impl Expose {
@@ -184,7 +188,16 @@ impl Expose {
         agent: AgentHandle,
         tasks: TaskTracker,
     ) -> Self {
-        Self { binder, opener, agent, tasks, open: Arc::default(), ports: OpenPorts::default(), public }
+        Self {
+            binder,
+            opener,
+            agent,
+            tasks,
+            open: Arc::default(),
+            ports: OpenPorts::default(),
+            public,
+            forwarded: ForwardedPorts::default(),
+        }
     }
 
     /// Makes a replica's port reachable at a port of this machine, and tells the agent the address. If it had another one, that
@@ -229,7 +242,7 @@ impl Expose {
                 Owner::Replica { request, .. } => {
                     this.agent.read(move |managers, _| managers.orchestrator.page_host(request)).await.ok().flatten()
                 }
-                Owner::Workload { .. } => host,
+                Owner::Workload { .. } | Owner::Forwarded(_) => host,
             };
             let url = match protocol {
                 Protocol::Tcp => format!("http://{local}/"),
@@ -383,6 +396,7 @@ fn is_full(opener: &dyn Opener, destinations: &watch::Receiver<Destination>) -> 
     match &replicas {
         Replicas::One(target) => opener.is_full(target),
         Replicas::Several(spread) => spread.is_full(opener),
+        Replicas::Behind(_) => false,
     }
 }
 
@@ -438,6 +452,7 @@ async fn connect(opener: &dyn Opener, mut destinations: watch::Receiver<Destinat
             match &replicas {
                 Replicas::One(target) => opener.open_with(protocol, target, port, max_wait).await,
                 Replicas::Several(spread) => spread.open(opener, protocol, max_wait).await,
+                Replicas::Behind(connector) => connector.connect().await,
             }
         };
         tokio::select! {

@@ -230,7 +230,7 @@ mod tests {
 
 open_enum! {
     /// Whether a lab's node can look after a member's jobs.
-    LabState {
+    HandoverState {
         NoLab = "none", Off = "off", Ready = "ready", Unreachable = "unreachable", Refused = "refused",
     }
 }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::LabState;
+use super::HandoverState;
 
 /// The start of the paths that a member's daemon forwards to its lab's node.
 pub const LAB_PREFIX: &str = "/lab";
@@ -16,7 +16,10 @@ pub struct Lab {
     pub node: Option<String>,
     /// `ready` if that node can take jobs now; otherwise `none`, `off` (`lab.hand-over-jobs` isn't set), `unreachable`
     /// or `refused`.
-    pub state: LabState,
+    pub state: HandoverState,
     /// Why it is unreachable or refuses, as a sentence; otherwise `null`.
     pub reason: Option<String>,
+    /// Whether this node is probably always on, because it is the supernode of other members, is the system's node,
+    /// or serves the caller as a user.
+    pub is_server: bool,
 }

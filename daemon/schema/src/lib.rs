@@ -104,9 +104,9 @@ pub use doctor::{Check, Checkup, Outcome};
 pub use domain::{DomainNode, DomainQuery, WholeDomain};
 pub use enums::{
     AcceptedKind, AllocationKind, AllocationStatus, Condition, ContractState, EngineState, FailureCause,
-    FederationPhase, FlavourKind, GpuFault, GpuState, GpuVendor, LabState, LoanDirection, LoanState, LogStream,
-    MachineState, NodeRole, Partnership, PathKind, PeerRealm, Phase, PortProtocol, ProposalKind, Registration,
-    ReplicaStatus, ReservationState, RunState, ServiceRoute, VolumeState, ZoneState,
+    FederationPhase, FlavourKind, GpuFault, GpuState, GpuVendor, HandoverState, LabState, LoanDirection, LoanState,
+    LogStream, MachineState, NodeRole, Partnership, PathKind, PeerRealm, Phase, PortProtocol, ProposalKind,
+    Registration, ReplicaStatus, ReservationState, RunState, ServiceRoute, VolumeState, ZoneState,
 };
 pub use evictions::{EvictBody, Eviction};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer, TrafficPath};
@@ -133,7 +133,7 @@ pub use library::{
     Architectures, CheckRevisionBody, DeleteFoldersBody, Fetched, FileAttributes, FolderBody, FolderParts,
     FoldersDeleted, FollowLibraryBody, ImportBody, KeptFolder, LibraryFile, LibraryLogin, LibraryRoom,
     LibrarySubscription, LocalImages, LocalImagesBody, PublishBody, Revision, RevisionBody, RoomBody, ShareItemBody,
-    StoredFolder,
+    StoredFolder, UploadBody, UploadProgress,
 };
 pub use loans::{
     BorrowBody, EndLoanBody, InvitationReply, Lent, Loan, LoanBody, LoanEnded, LoanLimit, LoanStatus, Reconnection,

@@ -418,7 +418,7 @@ pub fn ratings(managers: &Managers, now: Time) -> Render<Vec<schema::Rating>> {
 }
 
 /// Returns the address of a replica's port for browsers, if it is on a loopback address.
-fn page(intent: &str, replica: &str, url: &str) -> Option<String> {
+pub fn page(intent: &str, replica: &str, url: &str) -> Option<String> {
     let port = url.strip_prefix("http://127.0.0.1:")?;
     Some(format!("http://{}:{port}", orchestrator::page_host(intent, replica)))
 }

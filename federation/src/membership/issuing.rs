@@ -42,6 +42,7 @@ impl OwnDomain {
         now: Time,
         newcomer: &NodeId,
         certificate: Signed<Certificate>,
+        has_user: bool,
     ) -> Response {
         let Some(trust) = &self.trust else { return not_a_member().into() };
 
@@ -60,6 +61,7 @@ impl OwnDomain {
             descriptor: trust.descriptor().cloned(),
             peers: first_contacts,
             secret: self.secret.as_ref().filter(|_| is_supernode).map(|secret| secret.0),
+            has_user,
         })
     }
 

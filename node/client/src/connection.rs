@@ -3,6 +3,7 @@
 pub(crate) mod blob_writer;
 mod hanging;
 pub(crate) mod patient;
+pub(crate) mod resumable;
 mod version;
 
 use std::{
@@ -15,7 +16,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon::api::schema::{ApiError, names::with_partners};
+use daemon::api::schema::{ApiError, LAB_PREFIX, names::with_partners};
 use futures::{Stream, StreamExt as _, stream};
 use reqwest::{Body, Method, RequestBuilder, StatusCode, Url};
 use serde::{Serialize, de::DeserializeOwned};
@@ -84,6 +85,8 @@ pub struct Client {
     pub(crate) reporter: Arc<dyn Reporter>,
     /// `None` if a daemon of any version will do.
     version_check: Option<VersionCheck>,
+    /// Whether the daemon forwards the requests to its lab's node.
+    pub(crate) is_for_lab: bool,
 }
 
 /// The body of a response, for a thread that may block.
@@ -126,6 +129,7 @@ impl Client {
             http,
             endpoint: locator.locate()?,
             version_check: Some(VersionCheck { restart: locator.restart_command() }),
+            is_for_lab: false,
             locator: Arc::new(locator),
             reporter: Arc::new(reporter),
         })
@@ -134,6 +138,11 @@ impl Client {
     /// Accepts a daemon of any version, as the commands that start, stop or examine it must.
     pub fn of_any_version(self) -> Self {
         Self { version_check: None, ..self }
+    }
+
+    /// Returns a client whose requests go to the node of the daemon's lab.
+    pub fn for_lab(self) -> Self {
+        Self { is_for_lab: true, ..self }
     }
 
     /// Finds the daemon again, since it may have restarted on another port.
@@ -218,13 +227,14 @@ impl Client {
         response
     }
 
-    /// Sends a POST request with bytes that are still being made.
+    /// Sends a request with bytes that are still being made.
     pub(crate) async fn upload_pieces(
         &self,
+        method: Method,
         path: impl Into<ApiPath>,
         pieces: impl Stream<Item = Vec<u8>> + Send + 'static,
     ) -> anyhow::Result<Value> {
-        self.send(self.request(Method::POST, path)?.body(Body::wrap_stream(pieces.map(Ok::<_, std::io::Error>)))).await
+        self.send(self.request(method, path)?.body(Body::wrap_stream(pieces.map(Ok::<_, std::io::Error>)))).await
     }
 
     /// Sends a GET request whose response is bytes.
@@ -307,7 +317,7 @@ impl Client {
     /// Fails if the daemon has another version. Only asks it if no response has told that yet.
     pub async fn check_version(&self) -> anyhow::Result<()> {
         match self.version_check.as_ref().filter(|_| VersionCheck::is_due()) {
-            Some(check) => Ok(check.apply(&self.execute(self.request(Method::GET, routes::health())?).await?)?),
+            Some(check) => Ok(check.apply(&self.execute(self.probe(routes::health())?).await?)?),
             None => Ok(()),
         }
     }
@@ -330,14 +340,23 @@ impl Client {
 
     fn request(&self, method: Method, path: impl Into<ApiPath>) -> anyhow::Result<RequestBuilder> {
         let Endpoint { base, token, .. } = &self.endpoint;
-        Ok(self.http.request(method, path.into().to_url(base)?).bearer_auth(token))
+        let mut base = base.clone();
+        if self.is_for_lab {
+            base.set_path(&format!("{}{LAB_PREFIX}", base.path().trim_end_matches('/')));
+        }
+        Ok(self.http.request(method, path.into().to_url(&base)?).bearer_auth(token))
+    }
+
+    /// Returns a request about the daemon itself, which never goes to its lab's node.
+    fn probe(&self, route: impl Into<ApiPath>) -> anyhow::Result<RequestBuilder> {
+        Self { is_for_lab: false, ..self.clone() }.request(Method::GET, route)
     }
 
     fn unless_hung<T>(&self, step: impl Future<Output = T>) -> impl Future<Output = Result<T, Unresponsive>> {
         Box::pin(async move {
             tokio::select! {
                 result = step => Ok(result),
-                hung = until_hung(|| self.request(Method::GET, routes::daemon()), &*self.reporter) => Err(hung),
+                hung = until_hung(|| self.probe(routes::daemon()), &*self.reporter) => Err(hung),
             }
         })
     }

@@ -4,7 +4,7 @@
 
 use std::{io, time::Duration};
 
-use daemon::api::schema::ApiError;
+use daemon::api::schema::{ApiError, LAB_UNREACHABLE};
 
 /// Wrong arguments that an argument parser can't detect.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +33,11 @@ pub struct VersionMismatch {
 pub fn is_closed(error: &anyhow::Error) -> bool {
     let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
     causes.any(|cause| cause.kind() == io::ErrorKind::BrokenPipe)
+}
+
+/// Returns whether a request has failed because the daemon can't reach the lab's node that looks after its jobs.
+pub fn is_lab_away(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<ApiError>().is_some_and(|refusal| refusal.reason == LAB_UNREACHABLE)
 }
 
 /// Returns whether a request has failed because the daemon has stopped, is stopping or is paused.

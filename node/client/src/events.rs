@@ -60,6 +60,9 @@ pub enum Event<'a> {
         limit: Option<Span>,
     },
     DaemonBack,
+    /// The command waits until the lab's node that looks after its job can be reached.
+    LabAway,
+    LabBack,
 }
 
 /// Work that may take a while.

@@ -5,6 +5,7 @@
 //! | `connection.rs`, `routes.rs` | sends requests to a daemon; the routes of its API, with their types |
 //! | `events.rs`, `wait.rs`, `error.rs` | progress; waiting; the errors that callers tell apart |
 //! | `intents.rs` | submits workloads, and waits for their changes |
+//! | `handover.rs` | chooses the node that looks after a job: this one, or its lab's |
 //! | `packing.rs`, `stamps.rs` | finds the files of inputs and mounts, and uploads them; notices their changes |
 //! | `packages.rs`, `local_images.rs`, `logins.rs` | the packages, images and registry logins that workloads need |
 //! | `library.rs` | publishes and fetches revisions |
@@ -18,6 +19,7 @@ pub mod cp;
 mod delivery;
 pub mod error;
 pub mod events;
+pub mod handover;
 pub mod intents;
 pub mod jobs;
 pub mod library;

@@ -24,6 +24,7 @@ routes! {
     metrics() -> Route = "/metrics";
     status() -> Route<Vec<Status>> = "/v1/status";
     peers() -> Route<Vec<Peer>> = "/v1/peers";
+    lab() -> Route<Lab> = "/v1/lab";
     ps() -> Route<Vec<RunningWorkload>> = "/v1/ps";
     hosted_data() -> Route<Vec<StoredWorkload>> = "/v1/hosted/data";
     usage() -> Route = "/v1/usage";
@@ -172,6 +173,8 @@ routes! {
     library_login() -> Route = "/v1/library/login";
     blobs() -> Route = "/v1/library/blobs";
     blob(digest) -> Route = "/v1/library/blobs/{DIGEST}";
+    uploads() -> Route<(), UploadBody> = "/v1/library/uploads";
+    upload(digest) -> Route = "/v1/library/uploads/{DIGEST}";
     library_room() -> Route<(), RoomBody> = "/v1/library/room";
     check_revision() -> Route<(), CheckRevisionBody> = "/v1/library/check";
     publish_revision() -> Route<(), PublishBody> = "/v1/library/revisions";

@@ -1,6 +1,6 @@
 //! Finds the daemon that the command line means.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path, sync::Once, time::Duration};
 
 use anyhow::Context as _;
 use client::{Client, Endpoint, Locator, error::NoDaemon};
@@ -9,7 +9,7 @@ use reqwest::Url;
 
 use crate::{
     cli::{Global, system_node},
-    terminal::Console,
+    terminal::{self, Console},
 };
 
 /// Time for each response to `doctor` and `debug`, which must end although the daemon hangs.
@@ -26,7 +26,7 @@ impl Global {
         self.client().map(Client::of_any_version)
     }
 
-    fn has_local_daemon(&self) -> bool {
+    pub(super) fn has_local_daemon(&self) -> bool {
         self.api().is_none() && self.fallback_api().is_none()
     }
 }
@@ -38,6 +38,9 @@ impl Locator for Global {
         }
         let data = self.data_dir();
         let fallback = self.fallback_api();
+        if self.has_local_daemon() {
+            note_ignored_api(&data);
+        }
         let base = match self.api().or(fallback.as_deref()) {
             Some(api) if api.contains("://") => api.trim_end_matches('/').to_owned(),
             Some(api) => format!("http://{api}"),
@@ -87,6 +90,22 @@ pub(super) fn client_of_owner(data: &DataDir) -> Option<Client> {
     let base = Url::parse(&data.read_api_address().ok()??).ok().filter(Url::has_host)?;
     let endpoint = Endpoint { base, token: data.token().ok()?.to_string(), denial: None };
     Client::new(endpoint, Console).map(Client::of_any_version).ok()
+}
+
+/// Explains why a token is sent to the user's own node, although `TOMBOLO_API` names another one.
+fn note_ignored_api(data: &DataDir) {
+    static NOTE: Once = Once::new();
+    let Some(api) = std::env::var("TOMBOLO_API").ok().filter(|api| !api.is_empty()) else { return };
+    let own = data.read_api_address().ok().flatten();
+    let means_own = own.is_some_and(|own| own.ends_with(api.trim_end_matches('/')));
+    if own_token().is_some() && !means_own {
+        NOTE.call_once(|| {
+            terminal::eprint_line(&format!(
+                "note: TOMBOLO_API is ignored, because you have a node of your own or have named its data directory: \
+                 pass `--api {api}`, or unset TOMBOLO_TOKEN to use your own node"
+            ));
+        });
+    }
 }
 
 /// Returns the token that the user has set instead of the node's.

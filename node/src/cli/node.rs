@@ -49,6 +49,7 @@ use super::{
     paths,
     process::{autostart::AutostartArgs, background, local_daemon, presence},
     system_node, terminal,
+    workloads::job::handover,
 };
 use drain::DrainArgs;
 use removal::RemoveArgs;
@@ -238,6 +239,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         containers: engine,
     };
     let created = init::init(&data, domain, role, offer, programs).await?;
+    if created.hands_over_jobs {
+        terminal::eprint_line(&format!("note: {}", handover::notice(global)));
+    }
     if global.json() {
         let text = json!({
             "id": created.id.to_string(),

@@ -56,6 +56,8 @@ impl Reporter for Console {
                 format!("tombolo: the daemon isn't responding: waiting for it{limit}")
             }
             Event::DaemonBack => "tombolo: the daemon is responding again".to_owned(),
+            Event::LabAway => "tombolo: your lab's node can't be reached: waiting for it".to_owned(),
+            Event::LabBack => "tombolo: your lab's node is responding again".to_owned(),
         });
     }
 

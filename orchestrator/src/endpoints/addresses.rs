@@ -67,7 +67,9 @@ impl Endpoints {
             }
 
             let workload = &component.workload.name;
-            let local = if let Some(chosen) = component.local.get(&port.name) {
+            let local = if set.intent().forwards_ports {
+                LocalPort::Forwarded(component.local.get(&port.name).copied())
+            } else if let Some(chosen) = component.local.get(&port.name) {
                 LocalPort::Chosen(*chosen)
             } else if let Some(last) = self.address(workload, &port.name).and_then(|address| address.last) {
                 LocalPort::Last(last)
@@ -229,6 +231,9 @@ impl Endpoints {
         let Some(replica) = set.replicas.get(index) else { return LocalPort::Free };
         let component = set.intent().workloads.iter().find(|component| component.workload.name == replica.component());
         let chosen = component.and_then(|component| component.local.get(name)).copied();
+        if set.intent().forwards_ports {
+            return LocalPort::Forwarded(chosen);
+        }
         let address = self.address(replica.component(), name);
         let address_number = address.and_then(|address| address.last);
 

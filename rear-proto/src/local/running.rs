@@ -21,4 +21,6 @@ pub enum LocalPort {
     Last(u16),
     /// The port that the user has chosen, and no other.
     Chosen(u16),
+    /// No port of this machine: the submitter's node listens instead, on this port if the user has chosen one.
+    Forwarded(Option<u16>),
 }

@@ -238,6 +238,7 @@ pub fn answers() -> Named<Response> {
         descriptor: Some(descriptor()),
         peers: vec![party(seller().id())],
         secret: Some([9; 32]),
+        has_user: true,
     };
     let flavours = Flavours { flavours: flavours(), partial: true, silent: 2 };
     vec![

@@ -36,6 +36,8 @@ const ALWAYS: &str = "
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs /v1/local-images
     POST   /v1/library/folders /v1/library/parts /v1/library/room /v1/architectures
     POST   /v1/library/blobs /v1/library/images /v1/library/files /v1/library/fetch /v1/discover /v1/sessions
+    POST   /v1/library/uploads
+    PUT    /v1/library/uploads/{digest}
     DELETE /v1/sessions";
 
 const OWN_INTENT: &str = "
@@ -43,7 +45,7 @@ const OWN_INTENT: &str = "
     GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale /v1/intents/{id}/services /v1/intents/{id}/consequences
     GET    /v1/intents/{id}/logs /v1/intents/{id}/exec /v1/intents/{id}/files /v1/intents/{id}/output
     GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest} /v1/intents/{id}/download
-    GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task}
+    GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task} /v1/intents/{id}/connect
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     PUT    /v1/intents/{id}
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale

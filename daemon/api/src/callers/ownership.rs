@@ -18,6 +18,7 @@ pub(crate) fn check_owner(state: &State, owner: Option<UserName>) -> Result<(), 
 /// Makes a posted intent the caller's, and refuses the fields that would connect it to the workloads of others.
 pub(crate) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     intent.user = state.user();
+    intent.forwards_ports = state.is_from_member();
     if intent.within.is_some() || intent.run.is_some() {
         deny_to_users(state, "attach an intent to another one")?;
     }

@@ -53,6 +53,11 @@ impl From<LabError> for Problem {
     }
 }
 
+/// Only this node's owner acts as its user at the lab. The users of its tokens keep their jobs here.
+pub(super) fn hands_over_jobs(state: &State) -> bool {
+    state.0.lab.hand_over_jobs && state.user().is_none()
+}
+
 impl LabNode {
     /// Returns this node's lab, whether or not it is meant to look after jobs.
     pub(super) fn of(managers: &Managers) -> Option<Self> {
@@ -61,9 +66,9 @@ impl LabNode {
         Some(Self { id, name })
     }
 
-    /// Returns the node that looks after this node's jobs.
+    /// Returns the node that looks after the caller's jobs.
     pub(crate) async fn in_use(state: &State) -> Option<Self> {
-        if !state.0.lab.hand_over_jobs {
+        if !hands_over_jobs(state) {
             return None;
         }
         state.0.agent.read(|managers, _| Self::of(managers)).await.ok()?
@@ -78,6 +83,7 @@ impl LabNode {
             }
             error => self.unreachable(error),
         })?;
+        let stream = super::stream::start(stream, request.headers()).await.map_err(|error| self.unreachable(error))?;
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.unreachable(error))?;
         tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(connection.with_upgrades()));

@@ -12,17 +12,18 @@ use hyper_util::rt::TokioIo;
 
 use super::{
     calling::{LabNode, SCOPE_HEADER},
-    intents,
+    intents, ports,
 };
 use crate::{
     State,
     callers::caller::Caller,
-    schema::{Intent, LAB_PREFIX},
+    schema::{Intent, IntentServices, LAB_PREFIX},
     tables::resolve,
 };
 
 const INTENT_ROUTE: &str = "/v1/intents/{id}";
-/// The ports of a member's workloads open on the member's machine, whoever looks after the workloads.
+const SERVICES_ROUTE: &str = "/v1/intents/{id}/services";
+/// The calls that open a port to other machines, which the lab's node must not do for a member.
 const PORT_ROUTES: &str = "/v1/intents/{id}/ports";
 
 /// `/lab/…`: makes any call at the lab's node.
@@ -47,8 +48,9 @@ pub(crate) async fn route(
 ) -> Result<Response, Problem> {
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
     let shows_intent = route == INTENT_ROUTE && request.method() == Method::GET;
-    let is_on_intent = route.starts_with(INTENT_ROUTE) && !route.starts_with(PORT_ROUTES);
-    let lab = if is_on_intent { LabNode::in_use(&state).await } else { None };
+    let shows_services = route == SERVICES_ROUTE;
+    let publishes_port = route.starts_with(PORT_ROUTES);
+    let lab = if route.starts_with(INTENT_ROUTE) { LabNode::in_use(&state).await } else { None };
     let Some(lab) = lab else { return Ok(next.run(request).await) };
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
     let wanted = parameters.as_ref().and_then(|all| all.iter().next()).map_or("", |(_, value)| value);
@@ -56,12 +58,26 @@ pub(crate) async fn route(
         return Ok(next.run(request).await);
     }
 
+    if publishes_port {
+        return Err(Problem::not_found(format!(
+            "this node has no workload '{wanted}': to open a job's port to other machines, start the job with --here"
+        )));
+    }
+
+    let intent_path = request.uri().path().trim_end_matches("/services").to_owned();
     let response = forward(&state, &lab, caller, request).await?;
-    if !shows_intent || response.status() != StatusCode::OK {
+    if !(shows_intent || shows_services) || response.status() != StatusCode::OK {
         return Ok(response);
     }
+    if shows_services {
+        let mut services: IntentServices = lab.parse(response.into_body()).await?;
+        let mut intent: Intent = lab.read(&state, &intent_path).await?;
+        intents::localise(&state, &lab, &mut intent).await;
+        ports::show_local(&intent, &mut services.ports);
+        return Ok(axum::Json(services).into_response());
+    }
     let mut intent: Intent = lab.parse(response.into_body()).await?;
-    intents::localise(&lab, &mut intent);
+    intents::localise(&state, &lab, &mut intent).await;
     Ok(axum::Json(intent).into_response())
 }
 

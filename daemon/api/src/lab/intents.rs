@@ -1,19 +1,24 @@
 //! The intents that this member's user has at the lab's node, as a copy that follows their changes.
 
-use std::time::Duration;
+use std::{path::Path, sync::atomic::Ordering, time::Duration};
 
-use agent::Watch;
+use agent::{Managers, Watch};
+use daemon_files::system;
 use futures::StreamExt as _;
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
 
-use super::calling::{LIST_TIMEOUT, LabError, LabNode};
+use super::{
+    calling::{LIST_TIMEOUT, LabError, LabNode, hands_over_jobs},
+    ports,
+};
 use crate::{
     State,
     answer::Answer,
-    schema::{Condition, Intent, Lab, LabState, RunningWorkload},
+    schema::{Condition, HandoverState, Intent, Lab, RunningWorkload},
+    supernode::is_supernode,
 };
 
 /// The shortest time between two copies of the list. A running job changes all the time.
@@ -27,13 +32,18 @@ const PS_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) type LabIntents = watch::Sender<Vec<Intent>>;
 
 /// Adapts an intent of the lab's node to the member that shows it.
-pub(super) fn localise(lab: &LabNode, intent: &mut Intent) {
+pub(super) async fn localise(state: &State, lab: &LabNode, intent: &mut Intent) {
     intent.lab = Some(lab.name.clone());
+    // The member's owner refers to her intents without a user.
+    intent.user = None;
+    ports::localise(state, lab, intent).await;
 }
 
 /// Returns the user's intents at the lab's node, or the last known ones if it doesn't respond.
 pub(crate) async fn current(state: &State) -> Vec<Intent> {
-    if let Some(lab) = LabNode::in_use(state).await {
+    let Some(lab) = LabNode::in_use(state).await else { return Vec::new() };
+    // Commands for this node's own workloads must not keep waiting for an absent lab. `follow` notices its return.
+    if !state.0.is_lab_away.load(Ordering::Relaxed) {
         // A failure shows in the rows.
         let _ = refresh(state, &lab).await;
     }
@@ -46,7 +56,9 @@ async fn refresh(state: &State, lab: &LabNode) -> Result<(), LabError> {
     let listed = listed.unwrap_or_else(|elapsed| Err(lab.unreachable(elapsed)));
     let (intents, result) = match listed {
         Ok(mut intents) => {
-            intents.iter_mut().for_each(|intent| localise(lab, intent));
+            for intent in &mut intents {
+                localise(state, lab, intent).await;
+            }
             (intents, Ok(()))
         }
         Err(error) => {
@@ -60,9 +72,11 @@ async fn refresh(state: &State, lab: &LabNode) -> Result<(), LabError> {
         }
     };
 
+    state.0.is_lab_away.store(result.is_err(), Ordering::Relaxed);
     let before = state.0.lab_intents.send_replace(intents.clone());
     let changed = intents.iter().filter(|intent| !before.contains(intent));
     let gone = before.iter().filter(|old| intents.iter().all(|intent| intent.id != old.id));
+    gone.clone().for_each(|intent| ports::close(state, intent.id));
     for intent in changed.chain(gone) {
         state.0.seen.record(Watch::Intent(intent.id));
     }
@@ -71,7 +85,10 @@ async fn refresh(state: &State, lab: &LabNode) -> Result<(), LabError> {
 
 /// Keeps the copy current.
 pub(crate) async fn follow(state: State) {
-    while state.0.lab.hand_over_jobs {
+    if !state.0.lab.hand_over_jobs {
+        return;
+    }
+    loop {
         if let Some(lab) = LabNode::in_use(&state).await {
             if let Ok(events) = lab.get(&state, "/v1/events").await {
                 follow_events(&state, &lab, events).await;
@@ -112,15 +129,21 @@ pub(crate) async fn running(state: &State) -> Vec<RunningWorkload> {
 
 /// `GET /v1/lab`.
 pub(crate) async fn status(state: State) -> Answer<Lab> {
-    let lab = state.0.agent.read(|managers, _| LabNode::of(managers)).await?;
+    let (lab, has_members) = state.0.agent.read(|managers, _| (LabNode::of(managers), has_members(managers))).await?;
     let (lab_state, reason) = match &lab {
-        None => (LabState::NoLab, None),
-        Some(_) if !state.0.lab.hand_over_jobs => (LabState::Off, None),
+        None => (HandoverState::NoLab, None),
+        Some(_) if !hands_over_jobs(&state) => (HandoverState::Off, None),
         Some(lab) => match refresh(&state, lab).await {
-            Ok(()) => (LabState::Ready, None),
-            Err(LabError::Unreachable(reason)) => (LabState::Unreachable, Some(reason)),
-            Err(LabError::Refused(reason)) => (LabState::Refused, Some(reason)),
+            Ok(()) => (HandoverState::Ready, None),
+            Err(LabError::Unreachable(reason)) => (HandoverState::Unreachable, Some(reason)),
+            Err(LabError::Refused(reason)) => (HandoverState::Refused, Some(reason)),
         },
     };
-    Ok(axum::Json(Lab { node: lab.map(|lab| lab.name), state: lab_state, reason }))
+    let is_of_system = state.0.surroundings.as_ref().is_some_and(|around| around.data == Path::new(system::DATA));
+    let is_server = has_members || is_of_system || state.user().is_some();
+    Ok(axum::Json(Lab { node: lab.map(|lab| lab.name), state: lab_state, reason, is_server }))
+}
+
+fn has_members(managers: &Managers) -> bool {
+    is_supernode(managers) && managers.federation.members().next().is_some()
 }

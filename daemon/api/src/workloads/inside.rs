@@ -152,7 +152,11 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
 }
 
 /// Returns the place of a replica, if it has one.
-fn placement(managers: &Managers, id: &IntentId, replica: &orchestrator::view::WorkloadView) -> Option<Placement> {
+pub(crate) fn placement(
+    managers: &Managers,
+    id: &IntentId,
+    replica: &orchestrator::view::WorkloadView,
+) -> Option<Placement> {
     let request = managers.orchestrator.request_of(id, Some(&replica.name))?;
     replica.contract.map(Placement::Remote).or_else(|| {
         let mut here = managers.rear.living().map(|allocation| Placement::Local(allocation.id));

@@ -15,7 +15,12 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use vfabric::messages::Target;
 
-use super::{MAX_CONNECTIONS, PATIENCE, PortListener, public::PublicListener, spread::Spread};
+use super::{
+    MAX_CONNECTIONS, PATIENCE, PortListener,
+    forwarded::{Connector, ForwardedPort},
+    public::PublicListener,
+    spread::Spread,
+};
 
 /// Maximum number of undecided claims of one port. Further claimants open the port themselves.
 const CLAIMS: usize = 4;
@@ -36,6 +41,8 @@ pub(super) enum Owner {
         workload: String,
         port: String,
     },
+    /// A workload that another node looks after.
+    Forwarded(ForwardedPort),
 }
 
 impl Owner {
@@ -44,6 +51,7 @@ impl Owner {
         match self {
             Self::Replica { request, port } => port == name && orchestrator.replicas_with(id, of, *request) == Some(1),
             Self::Workload { intent, workload, port } => intent == id && workload == of && port == name,
+            Self::Forwarded(_) => false,
         }
     }
 
@@ -60,7 +68,7 @@ impl Owner {
             (Self::Workload { intent, workload, .. }, Self::Replica { request, .. }) => {
                 orchestrator.replicas_with(intent, workload, *request) > Some(1)
             }
-            (Self::Workload { .. }, Self::Workload { .. }) => false,
+            (Self::Workload { .. }, Self::Workload { .. }) | (Self::Forwarded(_), _) | (_, Self::Forwarded(_)) => false,
         }
     }
 }
@@ -100,6 +108,8 @@ type Accepted = (Box<dyn Stream>, IpAddr, CancellationToken);
 pub(super) enum Replicas {
     One(Arc<Target>),
     Several(Arc<Spread>),
+    /// Another node knows the replicas, and passes connections on to them.
+    Behind(Arc<dyn Connector>),
 }
 
 /// A port of a workload.

@@ -7,7 +7,7 @@ use orchestrator::{intent::Protocol, messages::ExecutorReport};
 use rear_proto::local::LocalPort;
 
 use super::{
-    Expose,
+    Expose, forwarded,
     handover::{Claim, Destination, OpenPort, Owner},
 };
 
@@ -25,7 +25,7 @@ impl Expose {
     pub(super) fn claim(&self, protocol: Protocol, wanted: LocalPort) -> Option<Claim> {
         match wanted {
             LocalPort::Chosen(port) | LocalPort::Last(port) => self.ports.claim((protocol, port)),
-            LocalPort::Free => None,
+            LocalPort::Free | LocalPort::Forwarded(_) => None,
         }
     }
 
@@ -50,7 +50,7 @@ impl Expose {
 
     /// Takes over or opens a local port. Reports failures to the agent, and retries.
     ///
-    /// Returns `None` if the agent has ended.
+    /// Returns `None` if the agent has ended, or if the port opens on another machine.
     pub(super) async fn open(
         &self,
         owner: &Owner,
@@ -69,6 +69,10 @@ impl Expose {
                 LocalPort::Chosen(port) => port,
                 LocalPort::Last(port) if tries < TRIES_OF_LAST => port,
                 LocalPort::Last(_) | LocalPort::Free => 0,
+                LocalPort::Forwarded(chosen) => {
+                    self.report(owner.clone(), Ok(forwarded::url_at_member(protocol, chosen))).await;
+                    return None;
+                }
             };
             let listening = match protocol {
                 Protocol::Tcp => self.binder.listen(port).await,
@@ -102,6 +106,10 @@ impl Expose {
                 self.agent
                     .report(Command::Control(intent, ExecutorReport::Address { workload, port, opened }.into()))
                     .await;
+                return Some(());
+            }
+            (Owner::Forwarded(port), opened) => {
+                self.forwarded.report(&port, opened);
                 return Some(());
             }
         };

@@ -1,4 +1,5 @@
-//! Reads from the API for commands that run for long: they go on when the daemon restarts, such as for an upgrade.
+//! Reads from the API for commands that run for long: they continue when the daemon restarts, such as for an upgrade,
+//! and when its lab's node can be reached again.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use serde_json::Value;
 use super::hanging::outage_limit;
 use crate::{
     Client,
-    error::{NoDaemon, Unresponsive, is_restarting},
+    error::{NoDaemon, Unresponsive, is_lab_away, is_restarting},
     events::Event,
     read,
     routes::{ApiPath, Route},
@@ -22,6 +23,8 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub struct PatientClient {
     client: Client,
     has_answered: bool,
+    /// Whether it also waits for a lab's node that hasn't answered yet.
+    expects_lab: bool,
     /// The sum of the pauses and timeouts since the last response. Unlike a clock, it doesn't count the machine's sleep.
     waited: Duration,
     /// When to give up, and what the user can do once the daemon is back.
@@ -30,7 +33,12 @@ pub struct PatientClient {
 
 impl PatientClient {
     pub fn new(client: Client) -> Self {
-        Self { client, has_answered: false, waited: Duration::ZERO, limit: None }
+        Self { client, has_answered: false, expects_lab: false, waited: Duration::ZERO, limit: None }
+    }
+
+    /// Returns a client that waits for the lab's node from its first request on, as a laptop must after it wakes up.
+    pub fn expecting_lab(client: Client) -> Self {
+        Self { expects_lab: true, ..Self::new(client) }
     }
 
     /// Limits the wait for the daemon. The error ends with `next_step`.
@@ -52,8 +60,15 @@ impl PatientClient {
     pub async fn get(&mut self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
         let path = path.into();
         let mut is_away = false;
+        let mut misses_lab = false;
         loop {
             match self.client.get(path.clone()).await {
+                Err(error) if (self.has_answered || self.expects_lab) && is_lab_away(&error) => {
+                    if !std::mem::replace(&mut misses_lab, true) {
+                        self.client.reporter.report(Event::LabAway);
+                    }
+                    self.pause_for_lab().await;
+                }
                 Err(error) if self.has_answered && is_restarting(&error) => {
                     if !std::mem::replace(&mut is_away, true) {
                         let limit = self.limit.as_ref().map(|(limit, _)| *limit);
@@ -64,7 +79,9 @@ impl PatientClient {
                     while !self.pause(hung.take()).await? {}
                 }
                 answer => {
-                    if is_away && answer.is_ok() {
+                    if misses_lab && answer.is_ok() {
+                        self.client.reporter.report(Event::LabBack);
+                    } else if is_away && answer.is_ok() {
                         self.client.reporter.report(Event::DaemonBack);
                     }
                     self.has_answered |= answer.is_ok();
@@ -75,13 +92,23 @@ impl PatientClient {
         }
     }
 
-    /// Waits a moment if a single request has failed because the daemon is away; returns whether it has.
+    /// Waits a moment if a single request has failed because the daemon or its lab's node is away; returns whether it has.
     pub async fn waits_after(&mut self, error: &anyhow::Error) -> Result<bool, NoDaemon> {
+        if is_lab_away(error) {
+            self.pause_for_lab().await;
+            return Ok(true);
+        }
         let is_restarting = is_restarting(error);
         if is_restarting {
             self.pause(error.downcast_ref()).await?;
         }
         Ok(is_restarting)
+    }
+
+    /// This wait has no limit: the daemon responds, and the job continues without this machine.
+    async fn pause_for_lab(&mut self) {
+        self.waited = Duration::ZERO;
+        tokio::time::sleep(PAUSE).await;
     }
 
     /// Returns whether the daemon has an address afterwards.

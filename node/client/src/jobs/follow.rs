@@ -59,6 +59,8 @@ pub struct Follow {
 
     /// Whether it deletes the job once all tasks have ended and their files are written.
     pub removes: bool,
+    /// A sentence for the user, if the job turns out to take long.
+    pub advice: Option<String>,
 }
 
 /// Shows a job that is being followed.
@@ -112,6 +114,7 @@ impl Follow {
             has_summary: true,
 
             removes: false,
+            advice: None,
         }
     }
 }

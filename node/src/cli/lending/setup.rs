@@ -28,6 +28,7 @@ use crate::{
             settings::Settings,
         },
         system_node,
+        workloads::job::handover,
     },
     terminal,
 };
@@ -217,6 +218,9 @@ async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, 
     let has_engine = offers && containers::check_engine().await.is_ok();
     let created = init::init(data, domain, None, offers, programs(has_engine, &Config::default()).await).await?;
     print_fact("node", &format!("created in {}, in domain {}", data.path().display(), created.domain.name.cell()));
+    if created.hands_over_jobs {
+        print_fact("jobs", &handover::notice(global));
+    }
     if global.has_default_dir() {
         system_node::use_folder(data.path())?;
     }

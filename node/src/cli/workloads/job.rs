@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `run.rs`, `defaults.rs` | makes an intent of the arguments; its name and image, unless the user names them |
 //! | `sources.rs`, `mounts.rs`, `packages.rs` | the options `--in`, `--mount` and `--packages` |
+//! | `handover.rs` | who looks after a member's jobs |
 //! | `amounts.rs` | reads sizes and durations |
 //! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | prints a job's output and its end; its state; Ctrl-C |
@@ -15,6 +16,7 @@ mod amounts;
 mod checkpoints;
 mod defaults;
 mod follow;
+pub(crate) mod handover;
 mod interrupts;
 mod mounts;
 mod packages;
@@ -110,6 +112,14 @@ pub(crate) enum JobCommand {
         #[arg(short, long)]
         detach: bool,
     },
+    /// Choose whether your lab's node looks after your jobs
+    ///
+    /// Jobs that you hand over continue while this machine is off, but that node's operator can read their files. This
+    /// command restarts your daemon.
+    HandOver {
+        /// The new setting
+        choice: handover::Choice,
+    },
 }
 
 /// Runs `tombolo job …`. Commands that end with the code of a program have a code of their own for other errors.
@@ -135,6 +145,7 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
         }
         JobCommand::Retry(args) => Box::pin(retry::retry(global, *args)).await.map_err(OwnError::wrap),
         JobCommand::Stop { name, detach } => stop::stop(global, &name, detach).await,
+        JobCommand::HandOver { choice } => handover::choose(global, choice).await,
     }
 }
 
@@ -154,6 +165,7 @@ async fn list(global: &Global, watch: bool) -> anyhow::Result<()> {
     } else {
         |row| row.get("tasks").is_some() && row["phase"] != Phase::Deleted.name()
     };
+    handover::warn_of_absence(global).await?;
     tables::show_some(global, &tables::JOBS, &TableArgs { watch, state: None, limit: None }, keeps).await
 }
 

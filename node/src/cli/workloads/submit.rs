@@ -20,6 +20,7 @@ use anyhow::{Context as _, bail};
 use clap::{Args, ValueHint};
 use client::{
     Client, PatientClient,
+    handover::Keeper,
     intents::{Submission, delete_data, is_taken},
     jobs::packing::upload_for_document,
     read, routes,
@@ -44,6 +45,7 @@ use self::{
 };
 use super::{
     intents,
+    job::handover,
     options::{LocalImageArgs, LoginArgs},
     services,
     volume::bring_home,
@@ -97,6 +99,9 @@ pub(crate) struct SubmitArgs {
     /// Run on an existing contract, such as one that `reserve` made
     #[arg(long, value_name = "ID")]
     contract: Option<String>,
+    /// Keep a job on this node, instead of handing it over to your lab's node
+    #[arg(long)]
+    here: bool,
     #[command(flatten)]
     local: LocalImageArgs,
     #[command(flatten)]
@@ -231,34 +236,41 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             confirm_empty_start(&client, &intent.name).await?;
         }
     }
-    for (Described { intent, .. }, packages) in intents.iter_mut().zip(packages) {
+    let mut keepers = Vec::new();
+    for described in &intents {
+        keepers.push(keeper(&client, args, described).await?);
+    }
+    let clients: Vec<_> = keepers.iter().map(|keeper| keeper.client(&client)).collect();
+    for ((Described { intent, .. }, packages), client) in intents.iter_mut().zip(packages).zip(&clients) {
         if let Some(packages) = packages {
-            let environment = packages.prepare(&client, intent, |text| terminal::eprint_line(&text.cell())).await?;
+            let environment = packages.prepare(client, intent, |text| terminal::eprint_line(&text.cell())).await?;
             environment.add_to(intent)?;
         }
     }
-    for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
-        images.apply(&client, intent, submission.replaces(origin)).await?;
-        args.logins.parsed().attach(&client, intent).await;
+    for ((Described { intent, origin, .. }, images), client) in intents.iter_mut().zip(images).zip(&clients) {
+        images.apply(client, intent, submission.replaces(origin)).await?;
+        args.logins.parsed().attach(client, intent).await;
     }
-    for (Described { intent, sent, .. }, mounts) in intents.iter_mut().zip(mounts) {
+    for ((Described { intent, sent, .. }, mounts), client) in intents.iter_mut().zip(mounts).zip(&clients) {
         for mut mount in mounts {
-            let _list = fetch::add_fetched(&client, &intent.name, &sent.writable, &mut mount).await?;
-            if let Some(warning) = mount.store_for(&client, intent).await? {
+            let _list = fetch::add_fetched(client, &intent.name, &sent.writable, &mut mount).await?;
+            if let Some(warning) = mount.store_for(client, intent).await? {
                 terminal::eprint_line(&warning.cell());
             }
         }
     }
-    for bytes in components.into_values() {
-        client.upload(routes::modules(), bytes).await?;
-    }
-    for Described { intent, origin, .. } in &mut intents {
-        if let Origin::Job { source, files: named } = origin {
-            let base = files.get(*source).and_then(|file| file.parent()).unwrap_or(Path::new("."));
-            upload_for_document(&client, intent, base, named).await?;
+    for (Described { intent, .. }, client) in intents.iter().zip(&clients) {
+        for bytes in components_of(intent, &components) {
+            client.upload(routes::modules(), bytes.clone()).await?;
         }
     }
-    for Described { bundles, notes, sent, .. } in &intents {
+    for (Described { intent, origin, .. }, client) in intents.iter_mut().zip(&clients) {
+        if let Origin::Job { source, files: named } = origin {
+            let base = files.get(*source).and_then(|file| file.parent()).unwrap_or(Path::new("."));
+            upload_for_document(client, intent, base, named).await?;
+        }
+    }
+    for (Described { bundles, notes, sent, .. }, client) in intents.iter().zip(&clients) {
         compose::note_sent(sent);
         for note in notes {
             terminal::eprint_line(&format!("note: {}", note.to_string().cell()));
@@ -268,8 +280,8 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
     }
     let mut ids = Vec::new();
-    for Described { intent, origin, sent, .. } in &intents {
-        let response = submission.send(&client, intent, origin).await?;
+    for (Described { intent, origin, sent, .. }, keeper) in intents.iter().zip(&keepers) {
+        let response = submission.send(&keeper.client(&client), intent, origin).await?;
         if matches!(origin, Origin::Application { .. }) && args.contract.is_none() && args.from_backup.is_none() {
             let Applied { id, name, outcome, .. } = read(&response)?;
             terminal::eprint_line(&format!("workload {} {}", name.cell(), outcome.cell()));
@@ -277,6 +289,9 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
         let Created { id, notes, .. } = read(&response)?;
         notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
+        if let Some(advice) = handover::advice(keeper) {
+            terminal::eprint_line(&format!("{}: {advice}", intent.name.cell()));
+        }
         fetch::remember(id, sent.writable.clone())?;
         if args.delete_data {
             delete_data(&client, id).await?;
@@ -317,6 +332,33 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
+}
+
+/// Returns the node that is to look after an intent. An update goes to the node that has the earlier version.
+async fn keeper(
+    client: &Client,
+    args: &SubmitArgs,
+    Described { intent, origin, .. }: &Described,
+) -> anyhow::Result<Keeper> {
+    if matches!(origin, Origin::Application { .. }) || args.contract.is_some() || args.from_backup.is_some() {
+        return Ok(Keeper::Here);
+    }
+    if args.replace || args.delete_data {
+        let namesakes = intents::named(client, &intent.name).await?;
+        if let Some(live) = namesakes.into_iter().filter(intents::is_live).min_by_key(|live| live.lab.is_some()) {
+            return Ok(Keeper::of(live.lab));
+        }
+    }
+    if args.here || intent.job().is_none() { Ok(Keeper::Here) } else { Keeper::choose(client, intent).await }
+}
+
+/// Returns the components that an intent runs.
+fn components_of<'a>(intent: &Intent, all: &'a Components) -> Vec<&'a Vec<u8>> {
+    let scheduled = intent.schedules.iter().flat_map(|schedule| &schedule.workloads);
+    let images: Vec<_> = intent.workloads.iter().chain(scheduled).map(|component| &component.workload.image).collect();
+    let is_run =
+        |known: &Digest| images.iter().any(|image| matches!(image, Image::Wasm { digest, .. } if digest == known));
+    all.iter().filter(|(digest, _)| is_run(digest)).map(|(_, bytes)| bytes).collect()
 }
 
 /// Refuses an intent if a live one has its name. Two images of the same name may be two versions or two uses.

@@ -34,7 +34,7 @@ pub(crate) struct WaitArgs {
 
 /// Waits until an intent has ended. If a job has failed, the command ends with the job's exit code.
 pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> {
-    let mut client = PatientClient::new(global.client()?);
+    let mut client = PatientClient::expecting_lab(global.client()?);
     let watch = Stopwatch::start();
     // The name may mean another intent later.
     let Intent { id, .. } = client.read(routes::intent(&args.id)).await?;

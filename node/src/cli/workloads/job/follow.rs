@@ -43,7 +43,7 @@ struct Screen {
 
 pub(super) fn run(global: &Global, plan: Follow, interrupt: Interrupt) -> LocalBoxFuture<'_, anyhow::Result<()>> {
     Box::pin(async move {
-        let mut client = PatientClient::new(global.client()?);
+        let mut client = PatientClient::expecting_lab(global.client()?);
         let job: Intent = client.read(routes::intent(&plan.selection.name)).await?;
         client.now().learn_names().await;
         let name = full_name(&job);
@@ -52,7 +52,9 @@ pub(super) fn run(global: &Global, plan: Follow, interrupt: Interrupt) -> LocalB
         let attach = global.command(&format!("tombolo job attach {name}"));
         client.limit_wait(format!("run `{attach}` to get the job's output and files"));
         let mut signals = Signals::watch(interrupt, global.client()?, stop.clone())?;
-        let mut follower = Follower::new(plan, client, job, Screen::new(global), Arc::clone(&signals.has_come))?;
+        let mut screen = Screen::new(global);
+        screen.progress.advice.clone_from(&plan.advice);
+        let mut follower = Follower::new(plan, client, job, screen, Arc::clone(&signals.has_come))?;
         let mut has_reader = true;
         let stops = tokio::select! {
                         followed = follower.follow() => match followed {

@@ -26,6 +26,8 @@ use crate::cli::{
 
 /// A single task that starts within this time needs no word.
 const QUIET: Duration = Duration::from_secs(2);
+/// Nobody turns a machine off during a job that ends within this time.
+const SHORT_JOB: Duration = Duration::from_secs(30);
 /// The exit codes of `timeout`, and of a shell whose program the kernel has killed.
 const TIMED_OUT: u8 = 124;
 const KILLED: u8 = 137;
@@ -38,6 +40,8 @@ pub(super) struct Progress {
     printed: Printed,
     addresses: BTreeSet<String>,
     notes: BTreeSet<String>,
+    /// What to say once the job is no longer a short one.
+    pub(super) advice: Option<String>,
     /// The bytes of all lines that it has printed.
     pub(super) written: u64,
 }
@@ -51,6 +55,7 @@ impl Progress {
             printed: Printed::default(),
             addresses: BTreeSet::new(),
             notes: BTreeSet::new(),
+            advice: None,
             written: 0,
         }
     }
@@ -93,6 +98,9 @@ impl Progress {
             }
         }
         let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended) else { return };
+        if let Some(advice) = self.advice.take_if(|_| self.watch.elapsed() >= SHORT_JOB) {
+            self.note(job, &advice);
+        }
         if let Some(sending) = job.sending.filter(|_| tasks.running.is_empty() && io::stderr().is_terminal()) {
             self.bar.take().inspect(|bar| bar.finish_and_clear());
             return self.sending.show(&format!("{}: sending", job.name), sending.done_bytes, sending.total_bytes);
@@ -207,8 +215,10 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
     let interruptions = (tasks.interruptions > 0).then(|| {
         format!("{} by providers that needed their machines back", count(tasks.interruptions as usize, "interruption"))
     });
-    let notes = notes(job)
+    let keeper = job.lab.as_ref().map(|lab| format!("{}, your lab's node, looks after this job", lab.cell()));
+    let notes = keeper
         .into_iter()
+        .chain(notes(job))
         .chain(interruptions)
         .chain(prices(job))
         .chain(cost(tasks))

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use client::{
+    handover::Keeper,
     jobs::{
         Selection,
         follow::{Follow, count_results},
@@ -61,6 +62,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let name = &args.name;
     let job: Intent = client.read(routes::intent(name)).await?;
     let id = job.id.to_string();
+    let client = Keeper::of(job.lab.clone()).client(&client);
     let tasks = job.tasks.with_context(|| format!("{name} has no tasks to retry"))?;
     let out: Vec<_> = tasks.out.iter().filter(|_| tasks.count > 1).filter_map(|out| out.parse().ok()).collect();
     let mut listing = args.sources.parsed().list(Path::new(""), &out, &Console)?;

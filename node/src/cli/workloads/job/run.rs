@@ -10,6 +10,7 @@ use std::{
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use client::{
+    handover::{Keeper, Obstacle},
     jobs::{Selection, follow::Follow, packing::Input},
     local_images::{Plan, Replaces},
     packing::decisions::with_decisions,
@@ -29,7 +30,7 @@ use rustix::{
 };
 
 use super::{
-    amounts, defaults, follow,
+    amounts, defaults, follow, handover,
     interrupts::Interrupt,
     mounts::{self, MountArg, Mounts},
     packages::{self, PackageArgs},
@@ -99,7 +100,7 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
     each: Vec<String>,
     /// If an --each value is the path of a file or folder in --in, send that file or folder only to the tasks with that
-    /// value, instead of to all tasks. This node must stay online to send the files
+    /// value, instead of to all tasks. The node that looks after the job must stay online to send the files
     #[arg(long, requires_all = ["each", "in"])]
     scatter: bool,
     /// The number of tasks to run
@@ -131,6 +132,9 @@ pub(crate) struct RunArgs {
     /// How long the tasks keep running while this node is offline [default: 3d]
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     away: Option<Span>,
+    /// Keep the job on this node, instead of handing it over to your lab's node
+    #[arg(long)]
+    here: bool,
     /// The job's priority in this node's queue: low, normal or high
     #[arg(long, default_value = "normal")]
     priority: Priority,
@@ -191,15 +195,16 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     };
     let detaches = args.detach;
     match submit(global, args).await?.filter(|_| !detaches) {
-        Some(id) => {
-            follow::run(global, Follow { selection: Selection::all(id.to_string()), ..plan }, Interrupt::Stops).await
+        Some((id, keeper)) => {
+            let selection = Selection::all(id.to_string());
+            follow::run(global, Follow { selection, advice: handover::advice(&keeper), ..plan }, Interrupt::Stops).await
         }
         None => Ok(()),
     }
 }
 
 /// Submits a job. Returns `None` after a dry run, or if it `only_prepares`.
-pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Option<IntentId>> {
+pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Option<(IntentId, Keeper)>> {
     ensure!(
         !args.stdin || !args.each.iter().any(|source| matches!(&**source, "-" | "/dev/stdin")),
         "--stdin and --each cannot both read standard input: put the values into a file"
@@ -233,6 +238,11 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         "--stdin needs a container: for a WebAssembly component, pass the data with --mount"
     );
     let mut intent = args.intent(&name, workload)?;
+    let keeper = match &client {
+        Some(client) if !args.here => Keeper::choose(client, &intent).await?,
+        Some(_) | None => Keeper::Here,
+    };
+    let client = client.map(|own| keeper.client(&own));
     if let Some(client) = client.as_ref().filter(|_| installs) {
         check(&intent)?;
         image = packages::bring(client, packages.take(), &args.command, &image, &mut intent).await?;
@@ -283,9 +293,14 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
     let name = given.unwrap_or(name);
     notes.iter().for_each(|note| preview::note(&name, note));
     if args.detach {
+        // A shell has no tasks to retry, so only its lab is worth a word.
+        let is_plain_shell = args.idle.is_some() && keeper == Keeper::Laptop(Obstacle::NoLab);
+        if let Some(advice) = handover::advice(&keeper).filter(|_| !is_plain_shell) {
+            preview::note(&name, &advice);
+        }
         terminal::print_line(&if global.json() { response.to_string() } else { name })?;
     }
-    Ok(Some(id))
+    Ok(Some((id, keeper)))
 }
 
 fn check(intent: &Intent) -> anyhow::Result<()> {

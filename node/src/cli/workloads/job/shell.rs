@@ -135,7 +135,7 @@ async fn start(global: &Global, args: ShellArgs) -> anyhow::Result<()> {
     let origin = Origin::of(&args)?;
     let (detaches, takes_packages) = (args.job.detach, args.job.mirrors_folder() && args.job.takes_packages());
     let job = args.job.into_shell(args.idle, !args.no_tools)?;
-    let id = run::submit(global, job).await?.context("the shell wasn't submitted")?;
+    let (id, _) = run::submit(global, job).await?.context("the shell wasn't submitted")?;
     let name = full_name(&global.client()?.read(routes::intent(id)).await?);
     if let Err(error) = origin.write(id) {
         note(&name, &format!("--restart won't work for this shell: {error:#}"));
@@ -221,7 +221,7 @@ async fn is_deleted(global: &Global, id: IntentId) -> anyhow::Result<bool> {
 /// before it has started.
 async fn attach(global: &Global, id: IntentId, is_new: bool) -> anyhow::Result<()> {
     let path = routes::intent(id);
-    let mut client = PatientClient::new(global.client()?);
+    let mut client = PatientClient::expecting_lab(global.client()?);
     let name = full_name(&client.read(path.clone()).await?);
     client.now().learn_names().await;
     let again = global.command(&format!("tombolo shell --name {name}"));

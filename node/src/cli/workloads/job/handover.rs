@@ -1,0 +1,102 @@
+//! `tombolo job hand-over`, and what users are told about the node that looks after their jobs.
+
+use anyhow::{Context as _, ensure};
+use clap::ValueEnum;
+use client::{
+    handover::{Keeper, Obstacle},
+    intents::is_deleted,
+    routes,
+};
+use daemon::api::schema::{HandoverState, Lab};
+
+use crate::{
+    cells::Cell as _,
+    cli::{
+        Global,
+        process::{background, settings::Settings},
+    },
+    terminal,
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Choice {
+    /// Your lab's node looks after your new jobs and shells
+    On,
+    /// This node does, so that their files only go to providers
+    Off,
+}
+
+/// Tells a member what handing over means, and how to decline.
+pub(crate) fn notice(global: &Global) -> String {
+    let decline = global.command("tombolo job hand-over off");
+    format!(
+        "your lab's node will look after your jobs, so they continue while this machine is off. Its operator can read \
+         their files and the registry logins that they use: to decline, run `{decline}`"
+    )
+}
+
+/// Says whether the user may turn the machine off, now that a job has been submitted.
+pub(crate) fn advice(keeper: &Keeper) -> Option<String> {
+    let obstacle = match keeper {
+        Keeper::Lab(name) => {
+            return Some(format!("{} has the job and its files, so you can close your laptop", name.cell()));
+        }
+        Keeper::Here => return None,
+        Keeper::Laptop(obstacle) => obstacle,
+    };
+    let cause = match obstacle {
+        Obstacle::NoLab => "this machine looks after the job".to_owned(),
+        Obstacle::Unreachable => "your lab's node can't be reached, so the job stays here".to_owned(),
+        Obstacle::Refused => "your lab's node refuses your jobs, so this one stays here".to_owned(),
+        Obstacle::OwnItem(item) => format!("your lab's node lacks your {}, so the job stays here", item.cell()),
+        Obstacle::PortsOfTasks => "several tasks have ports, so the job stays here".to_owned(),
+        Obstacle::NotOnlyTasks => "the job has servers, volumes, schedules or networks, so it stays here".to_owned(),
+    };
+    Some(format!("{cause}: while this machine is offline, the job gets no new providers, and no task is retried"))
+}
+
+/// Warns if a list of jobs may lack those of the lab's node.
+pub(super) async fn warn_of_absence(global: &Global) -> anyhow::Result<()> {
+    if let Some(reason) = global.client()?.read(routes::lab()).await?.reason {
+        terminal::eprint_line(&format!("warning: this list may be out of date or incomplete: {}", reason.cell()));
+    }
+    Ok(())
+}
+
+/// Changes who looks after new jobs, and restarts the daemon for that.
+pub(super) async fn choose(global: &Global, choice: Choice) -> anyhow::Result<()> {
+    ensure!(global.has_local_daemon(), "this command changes a setting of your own node: run it there, without --api");
+    let data = global.files("job hand-over")?;
+    let mut settings = Settings::read(&data)?;
+    background::ensure_running(global, &data).await?;
+    let client = global.client()?;
+    let Lab { node, state, .. } = client.read(routes::lab()).await?;
+    let is_on = choice == Choice::On;
+    ensure!(
+        node.is_some() || !is_on,
+        "no lab's node has invited this node for a user: ask its operator for an invitation from `tombolo domain invite \
+         --user NAME`, and join with another --data-dir"
+    );
+    // A member must be able to leave a lab that it no longer reaches.
+    if !is_on && state == HandoverState::Ready {
+        let mut jobs = client.read(routes::intents()).await?;
+        jobs.retain(|job| job.lab.is_some() && job.tasks.is_some() && !is_deleted(job));
+        let names: Vec<_> = jobs.iter().map(|job| job.name.cell()).collect();
+        ensure!(
+            names.is_empty(),
+            "your lab's node still has jobs of yours: fetch their results, and run `tombolo delete {}` first",
+            names.join(" ")
+        );
+    }
+
+    settings.set("lab", "hand-over-jobs", is_on)?;
+    if !settings.changes.is_empty() {
+        settings.write(&data)?;
+    }
+    if node.is_some() && is_on == (state == HandoverState::Off) {
+        let status = client.read(routes::status()).await?.pop().context("the daemon did not report its status")?;
+        background::restart(global, &data, status.starts).await?;
+    }
+    let text = if is_on { notice(global) } else { "this node looks after your jobs".to_owned() };
+    Ok(terminal::print_line(&text)?)
+}
