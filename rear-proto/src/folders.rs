@@ -1,6 +1,7 @@
 //! How workloads name folders other than published revisions.
 //!
-//! Pods can't gain fields, so each of these is a [`Reference`] to an item with a reserved name:
+//! Drivers mount all of them like a revision, and stored pods and the digests of containers hold their names. So each is a
+//! [`Reference`] to an item with a reserved name, which only this file builds and takes apart:
 //!
 //! | reference | folder |
 //! |---|---|
