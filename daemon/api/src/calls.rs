@@ -398,8 +398,18 @@ pub(super) fn guarded(modules: usize) -> Routes {
     let blobs = Routes::new()
         .group("Library")
         .post(Operate, "/v1/library/blobs", library::upload, "Stores a file")
-        .post(Operate, "/v1/library/uploads", library::uploads::begin, "Returns how much of a file has arrived, and makes room for the rest")
-        .put(Operate, "/v1/library/uploads/{digest}", library::uploads::resume, "Stores the rest of a file; what has arrived stays for a day")
+        .post(
+            Operate,
+            "/v1/library/uploads",
+            library::uploads::begin,
+            "Returns how much of a file has arrived, and makes room for the rest",
+        )
+        .put(
+            Operate,
+            "/v1/library/uploads/{digest}",
+            library::uploads::resume,
+            "Stores the rest of a file; what has arrived stays for a day",
+        )
         .limit(DefaultBodyLimit::disable());
     let components = Routes::new()
         .group("Intents")

@@ -1,6 +1,7 @@
 //! The library: the handlers, and their JSON.
 
 pub(crate) mod folders;
+pub(crate) mod uploads;
 
 use std::collections::BTreeMap;
 

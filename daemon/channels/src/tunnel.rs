@@ -81,6 +81,7 @@ use std::{
     time::Duration,
 };
 
+use daemon_host::compressed::{Compressed, Effort};
 use daemon_library::Library;
 use driver::Stream;
 use futures::future::BoxFuture;
@@ -319,6 +320,10 @@ impl Tunnels {
                 stream = dial::port(&self.0, &router, protocol, workload, port, Arc::clone(&slot)) => stream,
             }
         };
-        Ok(admission.attach(retry(max_wait, attempt).await?))
+        let stream = retry(max_wait, attempt).await?;
+        if carry::is_compressed(protocol, port) {
+            return Ok(admission.attach(Compressed::new(stream, Effort::QUICK)));
+        }
+        Ok(admission.attach(stream))
     }
 }

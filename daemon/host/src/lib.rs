@@ -6,12 +6,14 @@
 //! | `stored.rs` | maps that executors keep in the ledger |
 //! | `decode.rs` | decodes and verifies messages from other nodes |
 //! | `frame.rs` | reads messages with a length prefix from streams |
+//! | `compressed.rs` | compresses streams between nodes |
 //! | `clock.rs` | the only file that reads the clock |
 //! | `run.rs`, `epoch.rs` | the number of the node's current run |
 //! | `recent_log.rs` | the last lines of the log |
 //! | `failpoint.rs` | failpoints that end a debug build where a test asks for it |
 
 pub mod clock;
+pub mod compressed;
 pub mod decode;
 pub mod epoch;
 pub mod failpoint;

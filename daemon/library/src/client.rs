@@ -2,6 +2,7 @@
 
 use std::{io, time::Duration};
 
+use daemon_host::compressed::{Compressed, Effort};
 use kernel::NodeId;
 use rear_proto::{
     Code, Refusal,
@@ -22,8 +23,10 @@ const SLOW_DISK: u64 = 16 << 20;
 
 impl Library {
     /// Opens a stream to the library of another node.
-    pub(super) async fn open(&self, node: NodeId) -> Result<Tunnel, Refusal> {
-        self.0.transport.open_library(node).await.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))
+    pub(super) async fn open(&self, node: NodeId) -> Result<Compressed<Tunnel>, Refusal> {
+        let opened = self.0.transport.open_library(node).await;
+        let stream = opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))?;
+        Ok(Compressed::new(stream, Effort::QUICK))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use blob_store::manifest::Manifest;
+use daemon_host::compressed::Compressed;
 use daemon_schema::Federation;
 use daemon_views::report::Report;
 use federation::LibraryReader;
@@ -184,7 +185,7 @@ impl Library {
     }
 
     /// Sends a request to the supernodes, one after the other, until one accepts it. Returns its stream and its answer.
-    async fn ask_supernodes(&self, request: &LibraryRequest) -> Result<(Tunnel, LibraryAnswer), Refusal> {
+    async fn ask_supernodes(&self, request: &LibraryRequest) -> Result<(Compressed<Tunnel>, LibraryAnswer), Refusal> {
         let mut result = Err(nowhere());
         for node in self.supernodes().await? {
             let asking = async {

@@ -1,7 +1,7 @@
 //! The library on this machine: the blobs of its revisions, and copies from partners.
 //!
 //! Partners read it over `/tombolo/2/library`, a stream beside contracts. Each request and each answer has its length in front; the
-//! bytes of a blob follow their answer.
+//! bytes of a blob follow their answer. The whole stream is compressed.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -12,6 +12,7 @@
 //! | `domain.rs` | uses the libraries of this domain's supernodes |
 //! | `follow.rs` | asks the partners of subscriptions |
 //! | `publish.rs` | stores files as a revision |
+//! | `resumable.rs` | receives uploads that continue after an interruption |
 //! | `import.rs` | stores an uploaded image as a revision |
 //! | `pin.rs` | finds the revisions that intents name |
 //! | `platforms.rs` | finds the architectures that can run an image |
@@ -39,6 +40,7 @@ mod platforms;
 mod proofs;
 mod publish;
 mod registry;
+mod resumable;
 mod serve;
 mod tags;
 mod transfers;
@@ -435,8 +437,8 @@ pub fn other_versions(transport: &transport::Handle) -> daemon_views::versions::
 async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
     let bytes = codec::encode(message);
     let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MAX_MESSAGE);
-    to.write_u32(length.ok_or(io::ErrorKind::InvalidData)?).await?;
-    to.write_all(&bytes).await?;
+    let length = length.ok_or(io::ErrorKind::InvalidData)?;
+    to.write_all(&[&length.to_be_bytes(), bytes.as_slice()].concat()).await?;
     to.flush().await
 }
 

@@ -7,6 +7,7 @@ use std::{
 
 use agent::Managers;
 use blob_store::manifest::MAX_BYTES;
+use daemon_host::compressed::{Compressed, Effort};
 use daemon_schema::Federation;
 use daemon_views::{federations::table_or_one, report::Report};
 use federation::LibraryReader;
@@ -50,7 +51,8 @@ pub enum Reader {
 
 impl Library {
     /// Serves one stream until it ends.
-    pub async fn serve(&self, reader: Reader, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+    pub async fn serve(&self, reader: Reader, stream: impl AsyncRead + AsyncWrite + Unpin) {
+        let mut stream = Compressed::new(stream, Effort::QUICK);
         loop {
             let result = match timeout(IDLE_TIMEOUT, receive(&mut stream, MAX_REQUEST)).await {
                 Ok(Ok(Some(request))) => self.answer(&reader, request, &mut stream).await,

@@ -74,6 +74,25 @@ pub struct FileAttributes {
     pub mode: u32,
 }
 
+/// The body of `POST /v1/library/uploads`, which begins or resumes the upload of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UploadBody {
+    /// The SHA-256 of the whole file.
+    pub digest: Digest,
+    /// Its size in bytes.
+    pub size: u64,
+}
+
+/// The state of an upload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UploadProgress {
+    /// The number of bytes that have arrived. Send the rest with `PUT /v1/library/uploads/{digest}`.
+    pub received: u64,
+    /// Whether the library has the whole file.
+    pub complete: bool,
+}
+
 /// The body of `POST /v1/library/room`, which checks whether an upload would fit in the library.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

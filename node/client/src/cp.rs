@@ -95,7 +95,9 @@ pub async fn upload(client: &Client, files: Route, from: &str, to: &str) -> anyh
     let listing = spawn_blocking(move || pack::list(&source, &name, leave_out)).await??;
     let (pieces, mut packed) = mpsc::channel(1);
     let packing = spawn_blocking(move || pack::pack(listing, pieces));
-    let sent = client.upload_pieces(path, stream::poll_fn(move |context| packed.poll_recv(context))).await;
+    let sent = client
+        .upload_pieces(reqwest::Method::POST, path, stream::poll_fn(move |context| packed.poll_recv(context)))
+        .await;
     let changed = match packing.await? {
         // The daemon has closed the connection, and `sent` has the reason.
         Err(error) if is_closed(&error) => return sent.map(drop),

@@ -2,9 +2,11 @@
 
 use std::{fmt, str::FromStr};
 
+use kernel::Digest;
+
 use crate::prefix::Prefix;
 
-/// The id of an upload, printed as 32 hexadecimal digits. No two uploads have the same, also after a restart.
+/// The id of an upload, printed as 32 hexadecimal digits. No two unfinished uploads have the same, also after a restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UploadId(pub(crate) [u8; 16]);
 
@@ -12,6 +14,13 @@ pub struct UploadId(pub(crate) [u8; 16]);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("an upload id must have 32 hexadecimal digits")]
 pub struct ParseUploadIdError;
+
+impl UploadId {
+    /// Returns the id of an upload that its sender finds again by a name.
+    pub fn named(name: Digest) -> Self {
+        Self(std::array::from_fn(|index| name.0[index]))
+    }
+}
 
 impl fmt::Display for UploadId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -31,12 +31,20 @@ impl Store {
     /// Begins an upload. The caller can check before whether a known size fits ([`Store::free`]).
     pub fn begin_upload(&self, now: Time) -> Result<UploadId, StoreError> {
         let id = UploadId(rand::random());
+        self.open_upload(id, now).map(|()| id)
+    }
+
+    /// Begins an upload with this id, unless it has begun already.
+    pub fn open_upload(&self, id: UploadId, now: Time) -> Result<(), StoreError> {
+        if self.upload(id).is_ok() {
+            return Ok(());
+        }
         let path = self.folders.upload(id);
         File::create_new(&path).during("begin an upload", &path)?;
         let upload = Arc::new(Mutex::new(Upload { length: 0, prefix: Some(Prefix::default()), saved: 0 }));
         let known = KnownUpload { upload, reserved: 0, last_progress: Some(now), noted: None };
         self.state.lock().uploads.insert(id, known);
-        Ok(id)
+        Ok(())
     }
 
     /// Appends bytes to an upload, and returns its new length. `offset` is the place of the first byte, if the sender

@@ -37,6 +37,7 @@ pub(crate) async fn serve(state: State, router: Router) {
 }
 
 async fn serve_stream(state: State, router: Router, node: NodeId, stream: Tunnel) {
+    let Ok(Ok(stream)) = tokio::time::timeout(REQUEST_TIMEOUT, super::stream::accept(stream)).await else { return };
     // A node that is stopping resets the stream, so that the member tries again.
     let Ok(user) = state.0.agent.read(move |managers, now| managers.federation.invited_user(&node, now)).await else {
         return;

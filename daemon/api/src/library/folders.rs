@@ -25,7 +25,15 @@ pub(super) fn contents(FolderParts { files, archives, attributes }: FolderParts)
 }
 
 pub(crate) async fn room(state: State, Json(body): Json<RoomBody>) -> Answer<LibraryRoom> {
-    Ok(axum::Json(state.library()?.room(body.bytes, body.digests.into_iter().collect()).await?))
+    let library = state.library()?;
+    let mut room = library.room(body.bytes, body.digests.iter().copied().collect()).await?;
+    // The part of a file that an interrupted upload has brought needs no further space.
+    for digest in body.digests {
+        let received = library.unfinished_bytes(state.user(), digest).await;
+        room.available += received;
+        room.later += received;
+    }
+    Ok(axum::Json(room))
 }
 
 pub(crate) async fn store(state: State, Json(body): Json<FolderBody>) -> Answer<StoredFolder> {

@@ -1,5 +1,6 @@
 //! Requests of providers to the library of their borrower, for the images and files of its workloads.
 
+use daemon_host::compressed::{Compressed, Effort};
 use daemon_library::{Borrowers, Reader};
 use driver::Stream;
 use kernel::ContractId;
@@ -19,7 +20,8 @@ impl Borrowers for Tunnels {
     async fn open_library(&self, contract: ContractId, workload: &str) -> Result<Box<dyn Stream>, Refusal> {
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
         let purpose = Purpose::Library { workload: workload.to_owned() };
-        Ok(Box::new(dial::accepted(&self.0, &router, purpose, None).await?))
+        let stream = dial::accepted(&self.0, &router, purpose, None).await?;
+        Ok(Box::new(Compressed::new(stream, Effort::QUICK)))
     }
 }
 

@@ -20,7 +20,7 @@ use transport::Grouping;
 
 use super::{
     TunnelState, Tunnels,
-    carry::carry,
+    carry::{carry, carry_compressed, is_compressed},
     dial::{self, module_time},
     direct,
     failure::Failure,
@@ -335,6 +335,10 @@ async fn connection(
     };
     drop(permit);
     direct::accept(state, &mut stream).await?;
-    carry(stream, &mut local).await?;
+    if is_compressed(protocol, port) {
+        carry_compressed(stream, &mut local).await?;
+    } else {
+        carry(stream, &mut local).await?;
+    }
     Ok(())
 }

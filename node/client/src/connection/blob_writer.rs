@@ -4,33 +4,49 @@ use std::io::{self, BufWriter, Write};
 
 use daemon::api::schema::Uploaded;
 use rear_proto::library::Blob;
+use reqwest::Method;
+use serde_json::Value;
 use tokio::{
     runtime::Handle,
     sync::{mpsc, oneshot},
 };
 
-use crate::{Client, read, routes};
+use crate::{
+    Client, read,
+    routes::{self, ApiPath},
+};
 
 /// Large enough that passing a piece between threads costs little.
 const PIECE: usize = 256 << 10;
 
 /// Blocks until the node has stored everything that `write` writes.
 pub(crate) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
+    let Uploaded { digest, size } = read(&send(client, Method::POST, routes::blobs().into(), write)?)?;
+    Ok(Blob { digest, size: size as u64 })
+}
+
+/// Sends a request whose body is what `write` writes, and blocks until its response.
+pub(super) fn send(
+    client: &Client,
+    method: Method,
+    path: ApiPath,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> anyhow::Result<Value> {
     let client = client.clone();
     let (sender, mut pieces) = mpsc::channel(4);
     let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
     let (ended, running) = oneshot::channel();
     let request = tokio::spawn(async move {
         let _running = running;
-        client.upload_pieces(routes::blobs(), pieces).await
+        client.upload_pieces(method, path, pieces).await
     });
     let mut writer = BufWriter::with_capacity(PIECE, Pieces { sender, ended });
     let written = write(&mut writer).and_then(|()| writer.flush());
     drop(writer);
     // If the node refuses the blob, writing fails too, but without the reason.
-    let Uploaded { digest, size } = read(&Handle::current().block_on(request)??)?;
+    let response = Handle::current().block_on(request)??;
     written?;
-    Ok(Blob { digest, size: size as u64 })
+    Ok(response)
 }
 
 struct Pieces {

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     Client,
-    connection::blob_writer,
+    connection::resumable,
     events::{Activity, Metered},
     read, routes,
 };
@@ -146,6 +146,6 @@ impl Store for Library {
     }
 
     fn add(&self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
-        blob_writer::upload(&self.client, write)
+        resumable::upload_once(&self.client, write)
     }
 }

@@ -12,9 +12,13 @@ use std::{
 };
 
 use anyhow::ensure;
-use daemon::api::schema::{FileAttributes, FolderParts, LibraryFile, LibraryRoom, RoomBody};
+use daemon::{
+    api::schema::{FileAttributes, FolderParts, LibraryFile, LibraryRoom, RoomBody},
+    clock,
+};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use kernel::Digest;
+use kernel::{Digest, Span};
+use rear_proto::library::Blob;
 use tokio::task::spawn_blocking;
 use worker::archive::Hashing;
 
@@ -25,7 +29,7 @@ use super::{
 };
 use crate::{
     Client,
-    connection::blob_writer,
+    connection::resumable,
     error::Unresponsive,
     events::{Activity, Meter, Silent},
     read, routes,
@@ -35,6 +39,10 @@ use crate::{
 
 /// The parts that are uploaded at once. The node hashes each one on a single core, and waits for the disk after each.
 const UPLOADS: usize = 4;
+/// The same for the lab's node, where each part also waits for a few round trips.
+const UPLOADS_TO_LAB: usize = 16;
+/// A node removes the parts of an upload that has paused for an hour. No upload that is shorter than this can have lost any.
+const SHORT_UPLOAD: Span = Span::secs(50 * 60);
 
 /// A part that a blocking thread can read.
 #[derive(Clone)]
@@ -55,6 +63,15 @@ struct Progress {
 
 /// Uploads parts, and returns their digests in the same order. The transfer has this name.
 pub(crate) async fn upload(client: &Client, parts: &[Part<'_>], name: &str) -> anyhow::Result<Vec<Digest>> {
+    let began = clock::wall();
+    let digests = upload_missing(client, parts, name).await?;
+    if client.is_for_lab && clock::wall().since(began) > SHORT_UPLOAD {
+        return upload_missing(client, parts, name).await;
+    }
+    Ok(digests)
+}
+
+async fn upload_missing(client: &Client, parts: &[Part<'_>], name: &str) -> anyhow::Result<Vec<Digest>> {
     wait_for_room(client, parts).await.map_err(explain_removal)?;
     let cache = digest_cache::open();
     let bytes = parts.iter().map(|part| bytes_of(part.files())).sum();
@@ -63,7 +80,8 @@ pub(crate) async fn upload(client: &Client, parts: &[Part<'_>], name: &str) -> a
         let digest = upload_part(client, OwnedPart::new(*part, Arc::clone(&bar)), cache.clone()).await?;
         anyhow::Ok((index, digest))
     });
-    let uploaded = uploads.buffer_unordered(UPLOADS).try_collect::<Vec<_>>().await;
+    let at_once = if client.is_for_lab { UPLOADS_TO_LAB } else { UPLOADS };
+    let uploaded = uploads.buffer_unordered(at_once).try_collect::<Vec<_>>().await;
     bar.finish();
     let mut uploaded = uploaded.map_err(explain_removal)?;
     uploaded.sort_by_key(|(index, _)| *index);
@@ -156,13 +174,15 @@ pub(crate) async fn upload_written(
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> anyhow::Result<Digest> {
     let client = client.clone();
-    Ok(spawn_blocking(move || blob_writer::upload(&client, write)).await??.digest)
+    Ok(spawn_blocking(move || resumable::upload_once(&client, write)).await??.digest)
 }
 
 async fn upload_part(client: &Client, part: OwnedPart, cache: Option<PathBuf>) -> anyhow::Result<Digest> {
     let listed = part.clone();
     let entry = spawn_blocking(move || Entry::of(&cache?, listed.borrowed())).await?;
     let digest = match entry.as_ref().map_or(Recall::Unsure, Entry::recall) {
+        Recall::Unchanged(digest) if client.is_for_lab && has(client, digest).await.unwrap_or_default() => digest,
+        _ if client.is_for_lab => send_resumably(client, &part).await?,
         Recall::Unchanged(digest) => send_if_missing(client, &part, digest).await?,
         Recall::Unsure => send_if_missing(client, &part, digest_of(&part).await?).await?,
         Recall::New => match send(client, &part).await {
@@ -192,6 +212,19 @@ async fn digest_of(part: &OwnedPart) -> anyhow::Result<Digest> {
     let part = part.clone();
     let mut hashing = Hashing::new(io::sink());
     Ok(spawn_blocking(move || part.write(&mut hashing).and_then(|()| hashing.finish())).await??.digest)
+}
+
+async fn send_resumably(client: &Client, part: &OwnedPart) -> anyhow::Result<Digest> {
+    let client = client.clone();
+    let part = part.clone();
+    let sending = move || {
+        // The bar shows the progress on the link, not that of hashing.
+        let mut hashing = Hashing::new(io::sink());
+        OwnedPart::new(part.borrowed(), Arc::new(Silent)).write(&mut hashing)?;
+        let packed = hashing.finish()?;
+        resumable::upload(&client, Blob { digest: packed.digest, size: packed.size }, |to| part.write(to))
+    };
+    Ok(spawn_blocking(sending).await??.digest)
 }
 
 async fn send(client: &Client, part: &OwnedPart) -> anyhow::Result<Digest> {

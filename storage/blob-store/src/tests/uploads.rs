@@ -126,3 +126,18 @@ fn a_damaged_note_of_an_upload_is_ignored() {
     store.append(id, None, b"art", hours(1)).unwrap();
     store.finish_upload(id, Digest::of(b"a heart"), hours(1)).unwrap();
 }
+
+#[test]
+fn a_named_upload_is_found_again_after_a_restart() {
+    let folder = Folder::new();
+    let id = UploadId::named(Digest::of(b"name"));
+    let store = folder.open(100);
+    store.open_upload(id, hours(1)).unwrap();
+    store.append(id, Some(0), b"a hea", hours(1)).unwrap();
+    drop(store);
+
+    let store = folder.open(100);
+    store.open_upload(id, hours(2)).unwrap();
+    assert_eq!(store.append(id, Some(5), b"rt", hours(2)).unwrap(), 7);
+    store.finish_upload(id, Digest::of(b"a heart"), hours(2)).unwrap();
+}
