@@ -74,6 +74,13 @@ impl Intent {
             }
         }
         self.workloads.iter_mut().for_each(|component| component.keep_stored_reach(&stored.workloads));
+        // A commit that leaves a job's files as they are must not run all its tasks again.
+        if let Some(known) = stored.job().and_then(|(_, tasks)| tasks.worker.as_ref())
+            && let Some(worker) = self.worker_mut().filter(|worker| worker.input == known.input)
+        {
+            worker.commit.clone_from(&known.commit);
+            worker.replacements = known.replacements;
+        }
         self.with_stored_ports(stored)
     }
 }

@@ -6,8 +6,8 @@ use rear_proto::{
     limits::MAX_ARGUMENT,
     pod::{Mount, Value, Variable, Volume, VolumeSource},
     tasks::{
-        Attempt, Brief, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS, NUMBER_PLACEHOLDER,
-        SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
+        Attempt, Brief, COMMIT_VARIABLE, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS,
+        NUMBER_PLACEHOLDER, REPLACEMENTS_VARIABLE, SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
     },
     workload::{Purpose, Restart},
 };
@@ -22,6 +22,8 @@ use super::{
 pub const MAX_SLOTS: u16 = 256;
 /// The most retries of a task.
 pub const MAX_RETRIES: u32 = 1000;
+/// The most jobs whose results one job gets. Each adds an archive to its input, which has room for 256 files.
+pub const MAX_EARLIER_JOBS: usize = 50;
 /// The most characters in the name of a job whose tasks add their number and that of their attempt.
 const MAX_NAME: usize = 50;
 /// The variable with the number of a task, from 0, as Kubernetes names it.
@@ -59,6 +61,12 @@ pub struct Worker {
     /// The reference of the packed working folder, with the values of the tasks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
+    /// How often retries have replaced the input.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub replacements: u32,
+    /// The Git commit of the input, followed by `-dirty` if there were uncommitted changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// Where the user took the input from, if it has several sources.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
@@ -80,11 +88,25 @@ pub struct Worker {
     /// Whether the input files that the values name are only sent to their own tasks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub scatter: bool,
+    /// The jobs that must succeed before this one starts. Their results become part of its input.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<IntentId>,
+    /// Whether the node has added those results to `input`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_earlier_results: bool,
+    /// The bytes that the node has added to the job's storage for those results.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_size: Option<u64>,
 }
 
 impl Worker {
     /// The ending of the input's archives with scattered files. They stay at the borrower, which sends each task its part.
     pub const SCATTERED: &str = ".scattered";
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(number: &u32) -> bool {
+    *number == 0
 }
 
 /// The order of waiting intents: those with a higher priority start first.
@@ -129,6 +151,11 @@ impl Intent {
         if self.is_shell() { None } else { job.workload.wall }
     }
 
+    /// Returns the settings of its workers.
+    pub fn worker(&self) -> Option<&Worker> {
+        self.job()?.1.worker.as_ref()
+    }
+
     /// Returns the settings of its workers, to complete them.
     pub fn worker_mut(&mut self) -> Option<&mut Worker> {
         self.workloads.iter_mut().find_map(|component| component.tasks.as_mut()?.worker.as_mut())
@@ -136,7 +163,8 @@ impl Intent {
 
     /// Returns whether its job has workers, but no files or setup, which would need them.
     pub fn can_do_without_worker(&self) -> bool {
-        self.job().is_some_and(|(_, tasks)| tasks.worker == Some(Worker::default()))
+        let worker = self.job().and_then(|(_, tasks)| tasks.worker.clone());
+        worker.is_some_and(|worker| Worker { commit: None, ..worker } == Worker::default())
     }
 
     /// Makes each task a pod of its own, which any provider of containers can run.
@@ -151,7 +179,17 @@ impl Intent {
 
     /// Returns the reference of the job's input.
     pub fn input(&self) -> Option<Reference> {
-        self.job()?.1.worker.as_ref()?.input.as_ref()?.parse().ok()
+        self.worker()?.input.as_ref()?.parse().ok()
+    }
+
+    /// Returns the jobs that must succeed before its job starts.
+    pub fn earlier_jobs(&self) -> &[IntentId] {
+        self.worker().map_or(&[], |worker| worker.after.as_slice())
+    }
+
+    /// Returns whether its job can't start, because its input still lacks the results of earlier jobs.
+    pub fn awaits_jobs(&self) -> bool {
+        self.worker().is_some_and(|worker| !worker.after.is_empty() && !worker.has_earlier_results)
     }
 
     /// Checks the workload that has tasks.
@@ -175,6 +213,15 @@ impl Intent {
                 "within",
                 "a job with tasks can't run on capacity that was reserved in advance: remove 'within'",
             );
+        }
+        let after = format!("spec.workloads[{at}].after");
+        most(&after, "jobs", self.earlier_jobs().len(), MAX_EARLIER_JOBS)?;
+        let is_alone = self.workloads.len() == 1 && self.uses.is_empty() && self.schedules.is_empty();
+        if !self.earlier_jobs().is_empty() && !is_alone {
+            return wrong(after, "a job that waits for other jobs must be the only workload of its intent");
+        }
+        if !self.earlier_jobs().is_empty() && matches!(component.workload.image, Image::Wasm { .. }) {
+            return wrong(after, "a WebAssembly component has no working folder for the results of other jobs");
         }
         component.check_job(&format!("spec.workloads[{at}]"), tasks)
     }
@@ -266,10 +313,13 @@ impl Component {
         for container in &mut pod.containers {
             container.worker = true;
             container.env.push(Variable { name: KEY_VARIABLE.to_owned(), value: Value::Text(key.to_string()) });
-            if worker.shared_folder {
-                container
-                    .env
-                    .push(Variable { name: SHARED_FOLDER_VARIABLE.to_owned(), value: Value::Text("1".to_owned()) });
+            let optional = [
+                (SHARED_FOLDER_VARIABLE, worker.shared_folder.then(|| "1".to_owned())),
+                (COMMIT_VARIABLE, worker.commit.clone()),
+                (REPLACEMENTS_VARIABLE, (worker.replacements > 0).then(|| worker.replacements.to_string())),
+            ];
+            for (name, text) in optional {
+                container.env.extend(text.map(|text| Variable { name: name.to_owned(), value: Value::Text(text) }));
             }
         }
         workload
@@ -314,8 +364,7 @@ impl Component {
     /// Returns the settings for its workers; `None` if it has none.
     pub fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
         let tasks = self.tasks.as_ref()?;
-        let Worker { out, setup, input: _, sources: _, shared_folder: _, stdin: _, columns: _, scatter: _ } =
-            tasks.worker.as_ref()?;
+        let Worker { out, setup, .. } = tasks.worker.as_ref()?;
         let command = self.command();
         Some(Brief {
             key: key(intent),

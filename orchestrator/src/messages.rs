@@ -208,6 +208,8 @@ pub enum ExecutorReport {
     /// Note that the stored results of these tasks are gone. A running job repeats the tasks. In any other job, they
     /// count as failed.
     LoseResults(Vec<u32>),
+    /// Take the outcome of [`JobOrder::Gather`] for the input `original`.
+    Gathered { original: Option<String>, result: Result<Gathered, String> },
     /// Take news of workers, from the executor of jobs. The response confirms that their results count.
     Workers(Vec<(RequestId, SlotNews)>),
     /// Take the state of all providers, to explain why this job and those behind it in the queue are waiting.
@@ -239,11 +241,22 @@ pub enum ExecutorReport {
     },
 }
 
+/// The input of a job, with the results of its earlier jobs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Gathered {
+    /// Its library reference.
+    pub input: Option<String>,
+    /// The bytes of the results.
+    pub size: u64,
+}
+
 /// Changes to a job for the tasks that a retry runs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Repair {
     /// The library reference of a new input, with the same values of the tasks.
     pub input: Option<String>,
+    /// The Git commit of the new input.
+    pub commit: Option<String>,
     /// The memory of each task.
     pub memory: Option<Quantity>,
     /// The time limit of each task.
@@ -343,6 +356,15 @@ pub enum JobOrder {
         lines: Vec<LogLine>,
         /// Whether the task was interrupted, so that the same attempt may run again.
         is_interrupted: bool,
+    },
+    /// Make a new input for a job, which also has the results of earlier jobs.
+    Gather {
+        /// The job.
+        intent: IntentId,
+        /// The library reference of its own input.
+        input: Option<String>,
+        /// The earlier jobs. The files of each replace those of the input, and of the jobs before it.
+        jobs: Vec<IntentId>,
     },
     /// Remove the results of a job.
     Forget {

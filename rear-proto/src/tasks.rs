@@ -57,6 +57,15 @@ pub const REFUSED_HOSTS_NAME: &str = "refused.tombolo.internal";
 pub const TASK_VARIABLE: &str = "TOMBOLO_TASK";
 /// The variable with the number of all tasks.
 pub const COUNT_VARIABLE: &str = "TOMBOLO_TASKS";
+/// The variable with the Git commit of a job's files.
+pub const COMMIT_VARIABLE: &str = "TOMBOLO_COMMIT";
+/// The variable that tells a worker how often retries have replaced its job's input.
+pub const REPLACEMENTS_VARIABLE: &str = "TOMBOLO_INPUT_REPLACEMENTS";
+/// The variable in which a provider tells a worker the digests of its image, with spaces between them. That of the image's registry
+/// comes first, if it is known.
+pub const IMAGE_VARIABLE: &str = "TOMBOLO_IMAGE_DIGESTS";
+/// The variable with a digest that a worker's image must have. Otherwise its tasks fail without running.
+pub const EXPECTED_IMAGE_VARIABLE: &str = "TOMBOLO_EXPECTED_IMAGE";
 /// The text in a command that stands for the number of the task.
 pub const NUMBER_PLACEHOLDER: &str = "{#}";
 /// The most tasks of a job.

@@ -24,7 +24,7 @@ use super::{
     submission::{applications, local_images, manifests, uploads},
     workloads::{
         backups, explain, inside, intents,
-        jobs::{self, tasks},
+        jobs::{self, records, tasks},
         lifecycle, logs,
         measurements::{gpus, ps, usage},
         ports, scale, volumes,
@@ -36,6 +36,9 @@ const MAX_BODY: usize = 1 << 20;
 
 /// Maximum size of a text with manifests: some charts yield several megabytes.
 const MAX_MANIFESTS: usize = 4 << 20;
+
+/// Maximum size of the description of a job: a folder with 100,000 files takes about 10 MB.
+const MAX_RECORD: usize = 48 << 20;
 
 /// Returns the calls that need a token. `modules` is the maximum size of a component in bytes.
 pub(super) fn guarded(modules: usize) -> Routes {
@@ -374,7 +377,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/library/parts", library::parts, "The files and archives of a revision")
         .list(Read, "/v1/library/folders", library::folders::list, "The mounted folders that are kept for later workloads")
         .post(Operate, "/v1/library/folders", library::folders::store, "Creates a folder that workloads can mount, from uploaded files")
-        .post(Admin, "/v1/library/folders/delete", library::folders::delete, "Deletes kept folders, here and at providers")
+        .post(Operate, "/v1/library/folders/delete", library::folders::delete, "Deletes kept folders, here and at providers; a token without a user needs `admin`")
         .post(
             Operate,
             "/v1/library/fetch",
@@ -428,7 +431,13 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Runs the intents or Kubernetes manifests in the request body",
         )
         .limit(DefaultBodyLimit::max(MAX_MANIFESTS));
-    api.merge(manifests).merge(blobs).merge(components).merge(bundles)
+    let records = Routes::new()
+        .group("Jobs")
+        .get(Operate, "/v1/intents/{id}/record", records::show, "A job's record, which says what made its results")
+        .put(Operate, "/v1/intents/{id}/record", records::describe, "Adds a job's files and packages to its record")
+        .get(Operate, "/v1/records/{name}", records::stored, "The record of an expired job, by its name or id")
+        .limit(DefaultBodyLimit::max(MAX_RECORD));
+    api.merge(records).merge(manifests).merge(blobs).merge(components).merge(bundles)
 }
 
 /// Returns the calls that need no token.

@@ -38,7 +38,8 @@ const READ: &str = "
 const OPERATE: &str = "
     GET    /v1/reachability /v1/doctor
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs
-    PUT    /v1/intents/{id}
+    GET    /v1/intents/{id}/record /v1/records/{name}
+    PUT    /v1/intents/{id} /v1/intents/{id}/record
     DELETE /v1/intents/{id} /v1/intents/{id}/data
     GET    /v1/intents/{id}/logs /v1/intents/{id}/exec /v1/intents/{id}/files /v1/intents/{id}/output
     GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest} /v1/intents/{id}/download
@@ -59,7 +60,7 @@ const OPERATE: &str = "
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run
     DELETE /v1/subscriptions/{id} /v1/library/subscriptions/{id}
     GET    /v1/library/blobs/{digest}
-    POST   /v1/library/uploads
+    POST   /v1/library/uploads /v1/library/folders/delete
     PUT    /v1/library/uploads/{digest}
     POST   /v1/library/images /v1/local-images /v1/library/parts /v1/library/room /v1/library/folders /v1/architectures
     POST   /v1/library/blobs /v1/library/check /v1/library/revisions /v1/library/files /v1/library/fetch";

@@ -107,6 +107,7 @@ pub const ENTRIES: &[Entry] = {
         backed_up("bundles", Digests, Felt("workloads whose ConfigMaps and Secrets are lost must be submitted again")),
         backed_up("archives", Folder, Felt("archived contracts are lost")),
         entry("results", Folders, Felt("job results are lost")),
+        entry("records", Files, Felt("the records of jobs no longer list their files, packages and commits")),
         entry("volume-backups", Folder, Felt("volume backups are lost, along with their schedules")),
         entry(
             "volume-backups/index.json",

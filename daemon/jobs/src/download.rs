@@ -1,6 +1,7 @@
-//! Joins the results of a job's tasks into one tar archive, for browsers. Its only folder has what `tombolo job fetch` writes to an
-//! empty one.
+//! Joins the results of a job's tasks into one tar archive, for browsers and for later jobs. It has what
+//! `tombolo job fetch` writes to an empty folder.
 
+mod replaced;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -16,20 +17,21 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use archive::{Attributes, Kind};
-use daemon_schema::{TaskResult, names::end_of};
+use daemon_schema::{JobRecord, TaskResult, names::end_of};
 use futures::{StreamExt as _, stream::BoxStream};
 use kernel::{Digest, IntentId, Time};
 use orchestrator::intent::Out;
 use tokio::sync::mpsc;
 use worker::{
-    archive::{FILES, STREAMS},
+    archive::{DELETED, FILES, STREAMS},
     sqlite,
 };
 
+pub(crate) use self::replaced::Replaced;
 use self::tree::{Item, Tree};
 use crate::{
     index,
-    layout::{Destinations, OWNER, Place, TABLE, Table, owner_text, read_entries},
+    layout::{Destinations, FAILED, OWNER, Place, RECORD, TABLE, Table, owner_text, read_entries, record_text},
     store::{Entry, Folder},
 };
 
@@ -41,19 +43,27 @@ const QUEUE: usize = 4;
 /// What a download needs to know about its job.
 pub struct Download {
     pub job: IntentId,
-    /// The name of the job, and of the archive's folder.
     pub name: String,
+    /// The folder in the archive that has all files, if any.
+    pub top: PathBuf,
     pub count: u32,
     pub outs: Vec<Out>,
     pub is_shell: bool,
     pub has_ended: bool,
     /// The names of providers, by their ids.
     pub providers: BTreeMap<String, String>,
+    pub record: Option<JobRecord>,
 }
 
 impl Download {
     /// Writes the archive for the first `length` bytes of the journal.
-    pub(crate) fn write(&self, folder: &Folder, length: u64, now: Time, output: &mut dyn Write) -> anyhow::Result<()> {
+    pub(crate) fn write(
+        &self,
+        folder: &Folder,
+        length: u64,
+        now: Time,
+        output: &mut dyn Write,
+    ) -> anyhow::Result<Replaced> {
         let destinations = self.destinations();
         let (table, offsets) = self.latest(folder, length)?;
         let mut tree = Tree::new(output, now);
@@ -62,9 +72,16 @@ impl Download {
             return Ok(tree.finish()?);
         }
         if let Some(main) = destinations.main() {
-            tree.add_text(&main.join(TABLE), table.text("").as_bytes())?;
+            tree.add_text(&main.join(TABLE), table.text("", self.record.as_ref()).as_bytes())?;
+            if let Some(record) = &self.record {
+                tree.add_text(&main.join(RECORD), record_text(record)?.as_bytes())?;
+            }
         }
         for (root, is_numbered) in destinations.roots() {
+            tree.replaced.numbered.insert(root.join(FAILED));
+            if is_numbered {
+                tree.replaced.numbered.insert(root.clone());
+            }
             tree.add_text(
                 &root.join(OWNER),
                 owner_text(self.job, if is_numbered { self.count } else { 0 }).as_bytes(),
@@ -85,11 +102,11 @@ impl Download {
             if self.is_shell && out.path == "." {
                 out.shared = None;
             } else if let Some(shared) = &mut out.shared {
-                *shared = Vec::from_iter(shared.split('/').filter(|part| !matches!(*part, "" | ".."))).join("/");
+                *shared = Vec::from_iter(shared.split('/').filter(|part| !matches!(*part, "" | "." | ".."))).join("/");
             }
         }
         let mut destinations = Destinations::new(outs, self.count > 1);
-        destinations.base = PathBuf::from(&self.name);
+        destinations.base.clone_from(&self.top);
         destinations
     }
 
@@ -129,6 +146,15 @@ impl Download {
         let mut renamed: BTreeMap<PathBuf, PathBuf> = BTreeMap::new();
         read_result(folder, entry, |member| {
             let digest = digests.next();
+            if let Ok(deleted) = member.path.strip_prefix(DELETED) {
+                let is_folder = member.details.replaces.is_none();
+                if let Some(place) = to.of_deleted(deleted, is_folder)
+                    && place.harmless(&Kind::File, self.job, None).top.is_none()
+                {
+                    tree.replaced.insert(place.path(), is_folder);
+                }
+                return Ok(());
+            }
             let Some(mut place) = place_of(to, task, end.failure.is_some(), &member) else { return Ok(()) };
             let harmless = place.harmless(&member.kind, self.job, None);
             place.name = harmless.name;

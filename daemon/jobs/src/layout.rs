@@ -4,10 +4,11 @@
 //! |---|---|
 //! | `destinations.rs` | decides where each task's files go |
 //! | `places.rs` | the names and links that are set aside |
-//! | `table.rs` | `tasks.tsv` |
+//! | `table.rs`, `record.rs` | `tasks.tsv`; `record.yaml` |
 
 mod destinations;
 mod places;
+pub(crate) mod record;
 mod table;
 
 use std::{
@@ -22,6 +23,7 @@ use worker::archive::Hashing;
 pub use self::{
     destinations::{Destinations, FAILED, TABLE},
     places::{EARLIER, Harmless, MAX_NAME, Place, Scope, beside, is_trusted},
+    record::{HIDDEN_LOGIN, RECORD, program, record_text, recorded_values},
     table::{HEADER, Table},
 };
 

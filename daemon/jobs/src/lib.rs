@@ -15,9 +15,12 @@
 //! | `store.rs` | the folder of a job, with its journal |
 //! | `index.rs`, `tail.rs` | finds a task's latest result; reads the end of its output |
 //! | `layout.rs` | how results become the user's files |
+//! | `records.rs` | says what made the results of a job, also after they have expired |
 //! | `download.rs` | joins the results of all tasks into one archive |
+//! | `after.rs` | adds the results of earlier jobs to the input of a job |
 //! | `check.rs`, `checksum.rs` | finds results that are missing or damaged; damaged checkpoints |
 
+mod after;
 mod calls;
 mod check;
 mod checksum;
@@ -27,6 +30,7 @@ mod hold;
 mod index;
 mod job;
 pub mod layout;
+mod records;
 mod scattered;
 mod slot;
 mod store;
@@ -40,19 +44,22 @@ use std::{
     time::Duration,
 };
 
-use agent::Command;
+use agent::{Command, Managers};
 use daemon_channels::expose::Opener;
 use daemon_host::{clock::Clock, host::AgentHandle};
 use futures::{future::BoxFuture, stream::BoxStream};
 use kernel::{Digest, IntentId, Key, NodeId, RequestId, Time};
-use orchestrator::messages::{ExecutorReport, JobOrder, WorkerPlace};
+use orchestrator::{
+    messages::{ExecutorReport, JobOrder, WorkerPlace},
+    view::TasksView,
+};
 use parking_lot::Mutex;
 use rear_proto::{
     local::Placement,
     tasks::{Brief, TaskEnd},
     workload::LogLine,
 };
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
 use worker::messages::{Assignment, Details, Outcome, Packed, new_id};
@@ -103,6 +110,10 @@ struct Inner {
     offered: Mutex<BTreeMap<Key, worker::Undelivered>>,
     /// Signals that the results of some job are being removed.
     forgetting: Notify,
+    /// Lets one job at a time gather earlier results, since many jobs may wait for the same ones.
+    gathering: Semaphore,
+    /// Held while a record is changed.
+    recording: tokio::sync::Mutex<()>,
 }
 
 /// A slot whose worker this node follows.
@@ -126,6 +137,8 @@ impl Jobs {
             indexes: Indexes::default(),
             offered: Mutex::default(),
             forgetting: Notify::new(),
+            gathering: Semaphore::new(1),
+            recording: tokio::sync::Mutex::default(),
         }))
     }
 
@@ -140,6 +153,10 @@ impl Jobs {
             JobOrder::Leave { request } => drop(self.0.slots.lock().remove(&request)),
             JobOrder::Record { intent, end, node, lines, is_interrupted } => {
                 self.record(intent, end, node, &lines, is_interrupted)
+            }
+            JobOrder::Gather { intent, input, jobs } => {
+                let Parts { tasks, stop, .. } = &self.0.parts;
+                tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(self.clone().gather(intent, input, jobs))));
             }
             JobOrder::Forget { intent } => {
                 self.0.forgetting.notify_waiters();
@@ -295,12 +312,41 @@ impl Jobs {
         Box::pin(async move { Ok(reading.await?.pop().flatten()) })
     }
 
+    /// Returns what a download needs to know about a job; `None` if there is no such job.
+    ///
+    /// # Errors
+    /// If the job's record can't be read, or the agent doesn't respond.
+    pub async fn describe(&self, job: IntentId) -> io::Result<Option<Download>> {
+        let record = self.record_of(job).await?;
+        let read = move |managers: &Managers, now: Time| {
+            let TasksView { count, out, is_shell, has_ended, .. } = managers.orchestrator.tasks(&job)?;
+            let name = managers.orchestrator.name(&job)?.to_owned();
+            let mut providers = managers.federation.own_domain().names();
+            for partner in managers.federation.partners(now) {
+                providers.extend(partner.supernodes.iter().map(|(party, _)| (party.node, partner.name.clone())));
+            }
+            let providers = providers.into_iter().map(|(node, name)| (node.to_string(), name)).collect();
+            Some(Download {
+                job,
+                top: PathBuf::from(&name),
+                name,
+                count,
+                outs: out,
+                is_shell,
+                has_ended,
+                providers,
+                record,
+            })
+        };
+        self.0.parts.agent.read(read).await.map_err(io::Error::other)
+    }
+
     /// Returns the pieces of a tar archive with the results that are stored now.
     pub async fn download(&self, download: Download) -> BoxStream<'static, io::Result<Vec<u8>>> {
         let length = self.job(download.job).stored_beyond(0, Duration::ZERO).await;
         let folder = self.folder(download.job);
         let now = self.0.parts.clock.read();
-        download::stream(move |output| download.write(&folder, length, now, output).map_err(io::Error::other))
+        download::stream(move |output| download.write(&folder, length, now, output).map(drop).map_err(io::Error::other))
     }
 
     async fn read_latest<T: Send + 'static>(

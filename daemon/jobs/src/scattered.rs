@@ -74,11 +74,14 @@ impl Inputs {
 
     /// Returns the files and folders that a job's tasks get for themselves. This works even if their archives are lost.
     pub(crate) async fn paths(&self, intent: IntentId) -> io::Result<BTreeSet<PathBuf>> {
-        let Some((input, library)) = self.find(intent).await?.zip(self.library.as_ref()) else {
-            return Ok(BTreeSet::new());
-        };
-        let digest = list(library, &input).await?.remove(VALUES_FILE);
-        read(library, digest.ok_or(io::ErrorKind::NotFound)?, |path| Ok(parse_values(path)?.all_paths())).await
+        let Some(input) = self.find(intent).await? else { return Ok(BTreeSet::new()) };
+        Ok(self.values(&input).await?.all_paths())
+    }
+
+    pub(crate) async fn values(&self, input: &Reference) -> io::Result<Values> {
+        let library = self.library.as_ref().ok_or(io::ErrorKind::NotFound)?;
+        let digest = list(library, input).await?.remove(VALUES_FILE);
+        read(library, digest.ok_or(io::ErrorKind::NotFound)?, parse_values).await
     }
 }
 
@@ -119,13 +122,13 @@ async fn list(library: &Library, input: &Reference) -> io::Result<BTreeMap<Strin
 }
 
 /// Returns the path of a blob, which is verified first if its file has changed.
-async fn intact(library: &Library, digest: Digest) -> io::Result<PathBuf> {
+pub(crate) async fn intact(library: &Library, digest: Digest) -> io::Result<PathBuf> {
     library.check_blob(digest).await;
     library.store().file(digest).ok_or_else(|| io::Error::other("it is damaged or missing"))
 }
 
 /// Verifies a blob in full before parsing it, because no provider checks its digest.
-async fn read<T: Send + 'static>(
+pub(crate) async fn read<T: Send + 'static>(
     library: &Library,
     digest: Digest,
     parse: fn(&Path) -> io::Result<T>,

@@ -203,6 +203,8 @@ impl SlotSession {
             return Err(io::ErrorKind::InvalidData.into());
         }
         outcome.value.truncate(outcome.value.floor_char_boundary(MAX_VALUE));
+        let is_reference = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
+        outcome.details.image.take_if(|image| image.len() > MAX_NOTES.1 || !is_reference(image));
         outcome.details.notes.truncate(MAX_NOTES.0);
         outcome.details.notes.iter_mut().for_each(|note| note.truncate(note.floor_char_boundary(MAX_NOTES.1)));
         let attempt = outcome.end.attempt;

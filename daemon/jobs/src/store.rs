@@ -76,6 +76,7 @@ impl From<Entry> for TaskResult {
             incomplete: details.is_incomplete,
             peak_memory: details.peak_memory,
             notes: details.notes,
+            input: details.replacements.saturating_add(1),
         }
     }
 }

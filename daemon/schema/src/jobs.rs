@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{Digest, NodeId, Quantity, Span, Time};
+use kernel::{Digest, IntentId, NodeId, Quantity, Span, Time};
 use rear_proto::price::Money;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -52,6 +52,13 @@ pub struct Tasks {
     /// are several. `PATH` is the destination inside the job's working folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
+    /// The jobs that must succeed before this one starts, and whose results it gets; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<IntentId>,
+    /// The name of a later job that is waiting for this job's results; left out if there is none. Meanwhile, this job
+    /// doesn't expire, and can't be deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited_by: Option<String>,
     /// Whether the job runs an imported copy of a local image; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
@@ -186,6 +193,9 @@ pub struct TaskResult {
     /// Notes on how the attempt differed from running the command locally. They may come from the provider, so escape
     /// them before displaying them.
     pub notes: Vec<String>,
+    /// The version of the input that the attempt had, from 1. The job's record lists the versions.
+    #[serde(default)]
+    pub input: u32,
 }
 
 /// The input files and folders that a job distributes with `--scatter`. Each is only sent to the tasks that have its
@@ -225,6 +235,9 @@ pub struct RetryBody {
     /// The reference of a new working folder, from `POST /v1/inputs`. The tasks keep their `--each` values and standard
     /// input.
     pub input: Option<String>,
+    /// The Git commit of the new working folder, which the tasks get as `TOMBOLO_COMMIT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// The memory of each task.
     pub memory: Option<Quantity>,
     /// The time limit of each task.

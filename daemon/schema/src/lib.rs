@@ -18,7 +18,7 @@
 //! | `ps.rs` | running workloads, with their owners and their usage |
 //! | `services.rs` | the services of an application, and their ports |
 //! | `volumes.rs` | volumes and their backups |
-//! | `jobs.rs`, `tasks.rs` | tasks and their results |
+//! | `jobs.rs`, `tasks.rs`, `records.rs` | tasks, their results, and what made these |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
 //! | `loans.rs`, `lending.rs` | who borrows a machine; when it is lent |
 //! | `pools.rs`, `receipts.rs` | groups of domains; signed usage |
@@ -72,6 +72,7 @@ mod process;
 mod ps;
 mod ratings;
 mod receipts;
+mod records;
 mod reservations;
 mod routers;
 mod rows;
@@ -155,6 +156,9 @@ pub use process::{DaemonProcess, VERSION_HEADER};
 pub use ps::{RunningWorkload, StoredWorkload};
 pub use ratings::Rating;
 pub use receipts::{Receipt, ReceiptQuery, ReceiptSide, SignedHours, SignedUse, UsageSigned};
+pub use records::{
+    InputVersion, JobOrigin, JobRecord, RecordBody, RecordStatus, RecordedMount, RecordedPackages, TaskRuns, ValueList,
+};
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
 pub use rows::Row;

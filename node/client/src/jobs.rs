@@ -4,12 +4,15 @@
 //! |---|---|
 //! | `input.rs`, `packing.rs` | finds the files that travel; uploads them |
 //! | `values.rs`, `columns.rs`, `placeholders.rs` | the values of the tasks; tables of them; their places in the command |
+//! | `after.rs` | the jobs that a job waits for |
 //! | `scattering.rs` | the files that only single tasks get |
+//! | `record.rs`, `repetition.rs` | describes a job for its record; reads a record as a job to run again |
 //! | `follow.rs`, `stored.rs` | follows a job to its end; finds lost results |
 //! | `unpacking.rs`, `results.rs` | reads results; writes their files where [`daemon::layout`] says |
 //! | `output.rs`, `transcript.rs` | passes each byte of output on once; compares the output of repeated runs |
 //! | `claim.rs`, `remarks.rs` | keeps the results of different jobs apart; notes on the written files |
 
+pub mod after;
 mod claim;
 mod columns;
 pub mod follow;
@@ -17,7 +20,9 @@ pub mod input;
 mod output;
 pub mod packing;
 mod placeholders;
+pub mod record;
 mod remarks;
+pub mod repetition;
 mod results;
 pub mod scattering;
 pub mod stored;

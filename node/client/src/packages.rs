@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, anyhow, bail};
-use daemon::api::schema::{Architectures, FolderParts, SubmitBody};
+use daemon::api::schema::{Architectures, FolderParts, JobOrigin, RecordedPackages, SubmitBody};
 use orchestrator::intent::{GpuFilters, Intent, PACKAGES_FOLDER, Workload};
 use packages::{Error, Event, Installation, Installer, PROFILE, Record, SentFolder, Source, Target};
 use rear_proto::pod::{Mount, Value, Variable, Volume, VolumeSource};
@@ -16,6 +16,7 @@ use tokio::task::block_in_place;
 use crate::{
     Client,
     events::Silent,
+    jobs::record::portable,
     packing::{
         self,
         decisions::with_decisions,
@@ -53,6 +54,7 @@ pub struct Environment {
     gpu_filters: GpuFilters,
     record: Record,
     folder: PathBuf,
+    recorded: RecordedPackages,
 }
 
 impl Packages {
@@ -127,6 +129,7 @@ impl Packages {
             reference,
             target,
             gpu_filters,
+            recorded: RecordedPackages { file: portable(Path::new(shown)), versions: installation.versions() },
             folder: installation.record.folder.clone(),
             record: installation.record,
         })
@@ -145,6 +148,11 @@ impl Environment {
 
     pub fn has_program(&self, name: &str) -> bool {
         self.folder.join("bin").join(name).symlink_metadata().is_ok()
+    }
+
+    /// Adds the versions of the packages to the record of a job.
+    pub fn describe(&self, origin: &mut JobOrigin) {
+        origin.packages.insert(self.target.place.clone(), self.recorded.clone());
     }
 
     /// Mounts and activates the packages in the containers of an intent.

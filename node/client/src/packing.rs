@@ -9,10 +9,12 @@
 //! | `rules.rs`, `decisions.rs` | decides which of them travel; asks the user about the rest |
 //! | `parts.rs` | divides them |
 //! | `upload.rs`, `digest_cache.rs` | uploads the parts that the node lacks; recognises unchanged ones without reading them |
+//! | `file_digests.rs` | the digest of each file, for the record of a job |
 //! | `mount.rs` | stores a folder or a file that a workload mounts |
 
 pub mod decisions;
 mod digest_cache;
+pub(crate) mod file_digests;
 pub mod listing;
 pub mod mount;
 pub(crate) mod parts;

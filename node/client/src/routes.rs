@@ -78,6 +78,8 @@ routes! {
     stored_results(id) -> Route<StoredResults> = "/v1/intents/{ID}/stored";
     checkpoint(id, task) -> Route = "/v1/intents/{ID}/checkpoints/{TASK}";
     results_fetched(id) -> Route<(), FetchedBody> = "/v1/intents/{ID}/fetched";
+    record(id) -> Route<JobRecord, RecordBody> = "/v1/intents/{ID}/record";
+    stored_record(name) -> Route<JobRecord> = "/v1/records/{NAME}";
     stop_job(id) -> Route = "/v1/intents/{ID}/stop";
     retry_job(id) -> Route<(), RetryBody> = "/v1/intents/{ID}/retry";
 

@@ -9,7 +9,7 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::local::entries;
+use crate::local::versions;
 
 /// The packages that have the version of the CUDA runtime: PyPI's, whose name may end in `_cu12`, and conda's.
 const RUNTIMES: [&str; 4] = ["nvidia_cuda_runtime", "cuda-cudart", "cuda-version", "cudatoolkit"];
@@ -37,10 +37,8 @@ pub struct GpuNeeds {
 impl GpuNeeds {
     /// Reads the names and versions of the packages in an environment.
     pub(crate) fn of(environment: &Path) -> Self {
-        let sites = entries(&environment.join("lib")).map(|python| python.join("site-packages"));
         let mut needs = Self::default();
-        for path in sites.chain([environment.join("conda-meta")]).flat_map(|folder| entries(&folder)) {
-            let Some((name, version)) = name_and_version(&path) else { continue };
+        for (name, version) in versions(environment) {
             let is_runtime = RUNTIMES.iter().any(|runtime| name.starts_with(runtime));
             if is_runtime && version.parse().ok() > needs.cuda {
                 needs.cuda = version.parse().ok();
@@ -75,15 +73,6 @@ impl GpuNeeds {
             }
         }
         filters
-    }
-}
-
-/// Reads `NAME-VERSION.dist-info`, or conda's `NAME-VERSION-BUILD.json`.
-fn name_and_version(path: &Path) -> Option<(&str, &str)> {
-    let file = path.file_name()?.to_str()?;
-    match file.strip_suffix(".dist-info") {
-        Some(package) => package.rsplit_once('-'),
-        None => file.strip_suffix(".json")?.rsplit_once('-')?.0.rsplit_once('-'),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Provides the packages of a source: from the cache where that has what the tool would install, and otherwise afresh.
 
 use std::{
+    collections::BTreeMap,
     fs::File,
     path::{Path, PathBuf},
     time::SystemTime,
@@ -73,6 +74,13 @@ impl Installation {
             }
         }
         Ok(installation)
+    }
+
+    /// Returns the version of each package, by its name as in a list of requirements.
+    pub fn versions(&self) -> BTreeMap<String, String> {
+        let folders = [&*self.record.folder].into_iter().chain(self.built.as_ref().map(TempDir::path));
+        let found = folders.flat_map(local::versions);
+        found.map(|(name, version)| (name.to_lowercase().replace('_', "-"), version)).collect()
     }
 
     fn with_uv(slot: Slot, source: &Source, target: &Target, report: &dyn Fn(Event<'_>)) -> Result<Self, Error> {

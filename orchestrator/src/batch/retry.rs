@@ -57,7 +57,11 @@ impl Batch {
             // The intent's failure has stopped its other workloads, and the job's end has closed its accounts.
             let was_stopped = had_failed && !replica.is_slot() && !replica.has_succeeded();
             let is_closed_account = replica.is_service() && replica.exit().is_some();
-            if replica.is_closed_slot() && replica.awaits_data() {
+            let has_left_results = replica.is_closed_slot() && replica.awaits_data();
+            if has_left_results && set.intent().awaits_jobs() {
+                // The slot would run further tasks with an input that lacks the results of the earlier jobs.
+                set.close_slot(cx, index);
+            } else if has_left_results {
                 self.return_to_results(cx, set, placer, index);
             } else if was_stopped || is_closed_account {
                 placer.run_again(cx, set, index);
@@ -73,7 +77,7 @@ impl Batch {
     fn repair(
         &mut self,
         set: &mut ReplicaSet,
-        Repair { input, memory, time, storage, .. }: Repair,
+        Repair { input, commit, memory, time, storage, .. }: Repair,
         has_ended: bool,
     ) -> Result<(), Refusal> {
         let mut intent = set.intent().clone();
@@ -83,7 +87,12 @@ impl Batch {
                 let text = format!("job '{name}' has no working folder: run it again with 'tombolo job run --in'");
                 return Err(Refusal::new(Code::Malformed, text));
             };
+            if worker.input != input || worker.commit != commit {
+                worker.replacements = worker.replacements.saturating_add(1);
+            }
             worker.input = input;
+            worker.has_earlier_results = false;
+            worker.commit = commit;
         }
         for component in intent.workloads.iter_mut().filter(|component| component.tasks.is_some()) {
             let workload = &mut component.workload;

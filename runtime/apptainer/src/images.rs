@@ -17,7 +17,7 @@ use driver::{
     lifecycle::Ended,
     pod::PodSpec,
 };
-use kernel::Key;
+use kernel::{Digest, Key};
 use parking_lot::Mutex;
 use rear_proto::{library::Reference, pod::Container};
 use serde::Deserialize;
@@ -51,6 +51,8 @@ struct Known {
 pub(crate) struct Image {
     pub(crate) root: PathBuf,
     pub(crate) settings: Settings,
+    /// The digest of its configuration, which covers its layers.
+    pub(crate) id: Digest,
     _in_use: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -106,12 +108,13 @@ impl Images {
                 self.remove_unused().await;
                 unpack(machine, spec, reference, source, &folder).await?;
             }
-            let mut config: Value = serde_json::from_slice(&fs::read(folder.join(CONFIG))?)?;
+            let bytes = fs::read(folder.join(CONFIG))?;
+            let mut config: Value = serde_json::from_slice(&bytes)?;
             let settings: Option<Settings> = serde_json::from_value(config["config"].take())?;
-            io::Result::Ok(settings.unwrap_or_default())
+            io::Result::Ok((settings.unwrap_or_default(), Digest::of(&bytes)))
         };
         match getting.await {
-            Ok(settings) => Ok(Image { root: folder.join("root"), settings, _in_use: turn }),
+            Ok((settings, id)) => Ok(Image { root: folder.join("root"), settings, id, _in_use: turn }),
             Err(error) => {
                 Err(Ended::Failure(Reason::new(Cause::NotStarted, format!("cannot get image '{reference}': {error}"))))
             }

@@ -11,7 +11,7 @@ use driver::{
 };
 use rear_proto::{
     pod::Container,
-    tasks::{CPU_VARIABLES, SKIPPED_ENTRYPOINT_VARIABLE, UNMANAGED_VARIABLE},
+    tasks::{CPU_VARIABLES, IMAGE_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE, UNMANAGED_VARIABLE},
 };
 use tokio::process::Command;
 
@@ -71,6 +71,7 @@ impl Launch<'_> {
                 environment.insert(name.to_owned(), value.to_owned());
             }
         }
+        environment.insert(IMAGE_VARIABLE.to_owned(), format!("sha256:{}", image.id));
         environment.insert(UNMANAGED_VARIABLE.to_owned(), spec.limits.memory_bytes.to_string());
         self.add_gpus(&mut command, &mut environment);
 

@@ -84,6 +84,8 @@ pub(super) struct Images {
 pub(super) struct Image {
     /// Its id, which stays the same when its tag moves.
     pub(super) id: String,
+    /// Its references in the registries that it came from, each as `NAME@sha256:DIGEST`.
+    repo_digests: Vec<String>,
     /// Its size in the engine's description: unpacked, except in containerd's image store.
     bytes: u64,
     /// The size of its copy in this node's library, if it has just come from there.
@@ -104,6 +106,18 @@ pub(super) struct Image {
 }
 
 impl Image {
+    /// Returns the reference that pins it in the repository of `reference`, if it has one, and then its id.
+    pub(super) fn digests(&self, reference: &str) -> String {
+        let repository = |image: &str| {
+            let name = listed_name(image.split('@').next().unwrap_or(image));
+            name.rsplit_once(':').map(|(repository, _)| repository.to_owned())
+        };
+        let pinned = self.repo_digests.iter().find(|pinned| repository(pinned) == repository(reference));
+        // Podman leaves the algorithm out of an id.
+        let id = format!("sha256:{}", self.id.trim_start_matches("sha256:"));
+        Vec::from_iter(pinned.cloned().into_iter().chain([id])).join(" ")
+    }
+
     /// Describes an image that the engine has lost, by the settings that a container has taken from it. That container can still run.
     pub(super) fn of_container(id: &str, container: ContainerConfig) -> Self {
         let ContainerConfig { user, healthcheck, shell, volumes, entrypoint, cmd, .. } = container;
@@ -509,6 +523,7 @@ impl From<ImageInspect> for Image {
         let is_root = matches!(user.split(':').next(), None | Some("" | "0" | "root"));
         Self {
             id: found.id.unwrap_or_default(),
+            repo_digests: found.repo_digests.unwrap_or_default(),
             bytes: found.size.and_then(|size| size.try_into().ok()).unwrap_or_default(),
             library_bytes: 0,
             architecture: found.architecture.unwrap_or_default(),

@@ -162,7 +162,7 @@ pub(crate) fn recover(shared: &Shared) -> io::Result<()> {
     let checkpoint = checkpoints::last(shared, &Cut::default(), Some(&work)).unwrap_or_default();
     let end = TaskEnd { attempt, failure: Some(Cause::Lost), duration: clock::time().since(started) };
     let details =
-        Details { is_interrupted: true, has_whole_output: streams.are_whole, checkpoint, ..Details::default() };
+        Details { is_interrupted: true, has_whole_output: streams.are_whole, checkpoint, ..Details::of_slot() };
     let outcome = Outcome { run, end, started, value, archive: None, details };
     let outcome = result::pack(outcome, &written, volume, storage)?;
     Unfinished::forget(&shared.settings);

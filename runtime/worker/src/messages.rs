@@ -8,7 +8,7 @@ use std::{
 };
 
 use kernel::{Digest, Key, Span, Time};
-use rear_proto::tasks::{Brief, Plan, Progress, TaskEnd};
+use rear_proto::tasks::{Brief, IMAGE_VARIABLE, Plan, Progress, REPLACEMENTS_VARIABLE, TaskEnd};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The version of these messages. A running worker outlives an upgrade of its provider, so they may only gain optional fields.
@@ -157,6 +157,28 @@ pub struct Details {
     /// What has differed from a local run, as sentences for the user. Many tasks may have the same ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// How often retries had replaced the input when its slot started.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub replacements: u32,
+    /// The digest of its image, if the provider has told the worker.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
+
+impl Details {
+    /// Returns those that all results of this worker have. A result may wait at its provider until a slot with another input or
+    /// image collects it, so the borrower can't add them.
+    pub(crate) fn of_slot() -> Self {
+        let replacements = std::env::var(REPLACEMENTS_VARIABLE).ok().and_then(|number| number.parse().ok());
+        let digests = std::env::var(IMAGE_VARIABLE).unwrap_or_default();
+        let image = digests.split_whitespace().next().map(str::to_owned);
+        Self { replacements: replacements.unwrap_or(0), image, ..Self::default() }
+    }
 }
 
 impl Outcome {

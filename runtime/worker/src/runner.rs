@@ -10,7 +10,10 @@ use std::{
 
 use kernel::Span;
 use rear_proto::{
-    tasks::{Attempt, Brief, COUNT_VARIABLE, CPU_VARIABLES, SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd},
+    tasks::{
+        Attempt, Brief, COUNT_VARIABLE, CPU_VARIABLES, EXPECTED_IMAGE_VARIABLE, IMAGE_VARIABLE,
+        SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd,
+    },
     workload::Cause,
 };
 
@@ -145,9 +148,9 @@ impl Runner<'_> {
         let is_prepared = matches!(prepared, Ok(None));
         let started = clock::time();
         let began = clock::now();
-        let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
+        let task = Task { number: self.values.original(attempt.task), values: self.values.of(attempt.task) };
         let reserve = shared.settings.is_shell.then(|| result::reserve(&shared.settings.folder));
-        let ran = prepared.and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), Ok));
+        let ran = prepared.and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt), Ok));
         drop(reserve);
         let mut ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
         ended.notes.extend(ended.is_shortage.then(|| diagnosis::SHORTAGE.to_owned()));
@@ -190,6 +193,7 @@ impl Runner<'_> {
 
     /// Creates the state in which a task starts, with the archive of its `own` files. Returns how the setup ended if it fails.
     fn prepare(&mut self, own: Option<&Path>) -> io::Result<Option<Ended>> {
+        check_image()?;
         let output = self.shared.path("output");
         self.survivors.as_ref().map_or(Ok(()), Family::ensure_gone)?;
         self.survivors = None;
@@ -236,14 +240,14 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
-        let resumed = resuming::restore(self.shared, task.number, self.folder.as_deref(), self.baseline.as_ref())?;
+    fn run_task(&self, task: &Task<'_>, attempt: Attempt) -> io::Result<Ended> {
+        let resumed = resuming::restore(self.shared, attempt.task, self.folder.as_deref(), self.baseline.as_ref())?;
         let mut invocation = task.invocation(&self.shared.settings.command)?;
-        let attempt = Attempt { task: task.number, number: attempt };
+        let attempt = Attempt { task: task.number, ..attempt };
         invocation.variables.extend(task_variables(
             &self.shared.settings.folder,
             attempt,
-            self.brief.count,
+            self.values.only.map_or(self.brief.count, |(_, count)| count),
             task.value(),
         ));
         let mark = |is_saving| {
@@ -316,6 +320,7 @@ impl Runner<'_> {
             checkpoint,
             peak_memory: ended.peak_memory,
             notes: skipped.into_iter().chain(ended.notes.iter().cloned()).chain(warning).chain(refused).collect(),
+            ..Details::of_slot()
         }
     }
 }
@@ -330,6 +335,18 @@ pub(crate) fn task_variables(job: &Path, attempt: Attempt, count: u32, value: St
         (CHECKPOINT_VARIABLE, job.join("checkpoint").to_string_lossy().into_owned()),
     ];
     variables.map(|(name, value)| (name.to_owned(), value))
+}
+
+/// Fails if the job repeats another one, whose tag meant another image.
+fn check_image() -> io::Result<()> {
+    let Ok(expected) = std::env::var(EXPECTED_IMAGE_VARIABLE) else { return Ok(()) };
+    let digests = std::env::var(IMAGE_VARIABLE).unwrap_or_else(|_| "unknown".to_owned());
+    if digests.split(' ').any(|digest| digest == expected) {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "the image at this provider is {digests}, but was {expected}: pass --force to `tombolo job rerun` to use it anyway"
+    )))
 }
 
 fn failed(cause: Cause) -> Ended {

@@ -86,7 +86,7 @@ pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<
         fingerprints.map(|fingerprints| Folder::reopen(settings.folder.join("work"), &out, fingerprints, origins));
     let written = folder.map(|folder| folder.collect(true, count == 1)).unwrap_or_default();
     let end = TaskEnd { attempt, failure: Some(Cause::OutOfMemory), duration: clock::time().since(started) };
-    let details = Details { peak_memory: memory_limit, ..Details::default() };
+    let details = Details { peak_memory: memory_limit, ..Details::of_slot() };
     let outcome = Outcome { run, end, started, value, archive: None, details };
     journal.add(&result::pack(outcome, &written, &settings.folder, storage)?)
 }

@@ -18,6 +18,9 @@ pub const ARCHIVE_ENDING: &str = ".tar";
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Values {
     pub lists: Vec<List>,
+    /// Set if the job's only task repeats a task of an earlier job: the number of that task, and the number of all its job's tasks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only: Option<(u32, u32)>,
 }
 
 /// Values of one kind.
@@ -41,6 +44,11 @@ impl Values {
             .fold(1, |count, list| count.saturating_mul(list.values.len() as u64))
     }
 
+    /// Returns the number that a task's program sees.
+    pub fn original(&self, task: u32) -> u32 {
+        self.only.map_or(task, |(original, _)| original)
+    }
+
     /// Returns the paths in the working folder that a task's values could name, none of them inside another.
     pub fn paths(&self, task: u32) -> Vec<PathBuf> {
         let mut paths: Vec<_> = self.of(task).into_iter().filter_map(|(_, value)| as_path(value)).collect();
@@ -57,7 +65,7 @@ impl Values {
 
     /// Returns the value of each list for a task, with the name of the list.
     pub fn of(&self, task: u32) -> Vec<(Option<&str>, &str)> {
-        let mut rest = task.saturating_sub(1) as usize;
+        let mut rest = self.original(task).saturating_sub(1) as usize;
         let mut values = Vec::new();
         for list in self.lists.iter().rev().filter(|list| !list.values.is_empty()) {
             values.insert(0, (list.name.as_deref(), &*list.values[rest % list.values.len()]));

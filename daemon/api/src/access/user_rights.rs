@@ -32,9 +32,10 @@ const ALWAYS: &str = "
     GET    /v1/evictions /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
     GET    /v1/domain /v1/domain/members /v1/domain/names /v1/partners /v1/partners/requests /v1/partners/known
     GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which} /v1/pools /v1/machines
-    GET    /v1/lab /v1/library /v1/library/subscriptions /v1/library/blobs/{digest}
+    GET    /v1/lab /v1/library /v1/library/subscriptions /v1/library/blobs/{digest} /v1/library/folders
+    GET    /v1/records/{name}
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs /v1/local-images
-    POST   /v1/library/folders /v1/library/parts /v1/library/room /v1/architectures
+    POST   /v1/library/folders /v1/library/folders/delete /v1/library/parts /v1/library/room /v1/architectures
     POST   /v1/library/blobs /v1/library/images /v1/library/files /v1/library/fetch /v1/discover /v1/sessions
     POST   /v1/library/uploads
     PUT    /v1/library/uploads/{digest}
@@ -47,7 +48,8 @@ const OWN_INTENT: &str = "
     GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest} /v1/intents/{id}/download
     GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task} /v1/intents/{id}/connect
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
-    PUT    /v1/intents/{id}
+    GET    /v1/intents/{id}/record
+    PUT    /v1/intents/{id} /v1/intents/{id}/record
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
     POST   /v1/intents/{id}/stop /v1/intents/{id}/retry /v1/intents/{id}/fetched
     POST   /v1/intents/{id}/services/stop /v1/intents/{id}/services/start /v1/intents/{id}/move

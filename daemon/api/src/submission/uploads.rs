@@ -16,6 +16,7 @@ use crate::{
     callers::ownership,
     schema::{self, SubmitBody, Uploaded},
     tables::resolve,
+    workloads::jobs::records,
 };
 
 /// Stores an uploaded component.
@@ -74,7 +75,13 @@ pub(crate) async fn update(
     state.0.bundles.reuse(&before, &mut intent);
     let notes = survey::retention_notices(&state, &intent).await?;
     let name = Some(intent.name.clone());
+    let read_job =
+        || state.0.agent.read(move |managers, _| Some(managers.orchestrator.definition(&id)?.job()?.0.clone()));
+    let earlier_job = read_job().await?;
     super::update(&state, id, intent, query.delete_data).await?;
+    if read_job().await? != earlier_job {
+        records::remove(&state, id).await;
+    }
     Ok(axum::Json(schema::Created { id, name, notes }))
 }
 

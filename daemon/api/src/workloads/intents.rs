@@ -35,7 +35,10 @@ pub(crate) async fn list(
     let mut at_lab = lab::intents::current(&state).await;
     at_lab.retain(|intent| query.name.as_ref().is_none_or(|name| intent.name == split_name(name).0));
     let intents = state.0.reader.intents().await?;
-    let name = query.name.map(|name| state.full_name(&name));
+    let name = match &query.name {
+        Some(name) => Some(state.full_name(resolve::without_node_user(&state, name).await?)),
+        None => None,
+    };
     if name.is_none() && state.user().is_none() {
         return Ok(with_lab(intents.page(), &at_lab));
     }
@@ -139,6 +142,7 @@ pub(crate) async fn delete(
         }
         state.0.agent.command(Command::Delete(id)).await?;
     }
+    super::jobs::records::remove(&state, id).await;
     Ok(axum::Json(Submitted { id }))
 }
 

@@ -1,5 +1,6 @@
 //! Jobs with tasks: their input, their results, the output of a running task, and commands for them.
 
+pub(crate) mod records;
 pub(crate) mod task_values;
 pub(crate) mod tasks;
 
@@ -56,8 +57,13 @@ async fn tasks(state: &State, id: IntentId) -> Result<TasksView, Problem> {
 }
 
 pub(crate) async fn input(state: State, Json(body): Json<InputBody>) -> Answer<JobInput> {
+    let library = state.library()?;
+    let digests = body.files.iter().map(|file| file.digest).collect();
+    library.check_access(state.user(), digests).await?;
     let files = body.files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
-    Ok(axum::Json(JobInput { reference: state.library()?.publish_input(files).await?.to_string() }))
+    let reference = library.publish_input(files).await?;
+    library.give_manifest(state.user(), &reference).await?;
+    Ok(axum::Json(JobInput { reference: reference.to_string() }))
 }
 
 /// Sends a command for the replicas or the tasks of an intent.
@@ -97,7 +103,7 @@ impl Input for Changes {
 pub(crate) async fn retry(
     state: State,
     Path(id): Path<String>,
-    Changes(RetryBody { input, memory, time, storage, from_start, logins, shares_logins }): Changes,
+    Changes(RetryBody { input, commit, memory, time, storage, from_start, logins, shares_logins }): Changes,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &id).await?;
     if let Ok(jobs) = jobs(&state) {
@@ -107,7 +113,7 @@ pub(crate) async fn retry(
         return Err(Refusal::new(Code::Closed, "a running job can't start over: run 'tombolo job stop' first").into());
     }
     let input = retry_input(&state, id, input).await?;
-    let repair = Repair { input, memory, time, storage, logins: logins.map(|bundle| (bundle, shares_logins)) };
+    let repair = Repair { input, commit, memory, time, storage, logins: logins.map(|bundle| (bundle, shares_logins)) };
     state.0.agent.command(Command::Control(id, UserCommand::RetryTasks(repair).into())).await?;
     // A refused retry must keep them. No slot reads them before its container has started.
     if from_start {
@@ -126,6 +132,7 @@ async fn retry_input(state: &State, id: IntentId, new: Option<String>) -> Result
         state.library()?.check_input(old).map_err(|_| Problem::not_found(gone))?;
     }
     let Some(new) = new else { return Ok(None) };
+    state.library()?.check_reference(state.user(), new.parse()?).await?;
     state.library()?.check_input(&new)?;
     let Some(old) = old else { return Ok(Some(new)) };
     Ok(Some(state.library()?.merge_inputs(&new.parse()?, &old.parse()?, &daemon_jobs::TASK_FILES).await?.to_string()))
@@ -230,6 +237,8 @@ pub(crate) async fn fetched(
     let query = ResultsQuery { after, task: None, wait_ms: 0 };
     let axum::Json(rest) = results(state.clone(), Path(id.to_string()), UrlQuery(query)).await?;
     if rest.ended && rest.results.is_empty() && jobs(&state)?.checkpoints(id).is_empty() {
+        // Once the job has expired, nothing else knows what made its results.
+        jobs(&state)?.store_record(id, None).await.map_err(records::inaccessible)?;
         state.0.agent.command(Command::Control(id, UserCommand::NoteFetched.into())).await?;
     }
     Ok(axum::Json(Submitted { id }))

@@ -32,11 +32,13 @@ fn sweep(out: &str) -> Download {
     Download {
         job: IntentId([1; 16]),
         name: "job".to_owned(),
+        top: "job".into(),
         count: 3,
         outs: vec![out.parse().unwrap()],
         is_shell: false,
         has_ended: true,
         providers: BTreeMap::new(),
+        record: None,
     }
 }
 

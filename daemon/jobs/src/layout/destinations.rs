@@ -56,7 +56,8 @@ impl Destinations {
         Self { outs, has_many, base: PathBuf::new(), is_shell: false }
     }
 
-    fn folder_of(&self, out: &Out) -> PathBuf {
+    /// Returns the folder with an output's task folders, in a job with many tasks.
+    pub fn folder_of(&self, out: &Out) -> PathBuf {
         self.base.join(out.shared.as_deref().unwrap_or(if is_folder(out) { &out.path } else { RESULTS }))
     }
 

@@ -2,14 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use daemon_schema::TaskResult;
+use daemon_schema::{JobRecord, TaskResult};
 
-pub const HEADER: &str = "task\tvalue\texit\tprovider\tstart\tseconds\tpeak_memory\tinterruptions\tnotes\n";
+use super::record::recorded_values;
+
+/// The start of every table. The column `input` follows, and then one for each named list of values.
+pub const HEADER: &str = "task\tvalue\texit\tprovider\tstart\tseconds\tpeak_memory\tinterruptions\tnotes";
+const INPUT: &str = "input";
 
 /// The latest result of each task.
 #[derive(Debug, Default)]
 pub struct Table {
-    lines: BTreeMap<u32, String>,
+    /// The fields of [`HEADER`], and the version of the input.
+    lines: BTreeMap<u32, (String, u32)>,
     /// The interrupted runs of each task.
     interruptions: BTreeMap<u32, BTreeSet<u64>>,
 }
@@ -30,15 +35,37 @@ impl Table {
 
     pub fn add(&mut self, result: &TaskResult, provider: &str) {
         let interruptions = self.interruptions.get(&result.task).map_or(0, BTreeSet::len);
-        self.lines.insert(result.task, line(result, provider, interruptions));
+        self.lines.insert(result.task, (line(result, provider, interruptions), result.input));
     }
 
     /// Returns the file. Other tasks keep their lines from the `old` one, since their folders are still there.
-    pub fn text(&self, old: &str) -> String {
-        let old = old.lines().filter_map(|line| Some((line.split_once('\t')?.0.parse().ok()?, line)));
-        let mut lines: BTreeMap<u32, &str> = old.collect();
-        lines.extend(self.lines.iter().map(|(task, line)| (*task, &**line)));
-        lines.values().fold(HEADER.to_owned(), |text, line| text + line + "\n")
+    pub fn text(&self, old: &str, record: Option<&JobRecord>) -> String {
+        let mut header: Vec<_> = HEADER.split('\t').chain([INPUT]).map(str::to_owned).collect();
+        let mut lines = BTreeMap::new();
+        for line in old.lines() {
+            let fields: Vec<_> = line.split('\t').chain(std::iter::repeat("")).take(header.len()).collect();
+            if let Ok(task) = fields[0].parse::<u32>() {
+                lines.insert(task, fields.join("\t"));
+            }
+        }
+        // Nothing has counted the inputs of a job whose record lists none.
+        let is_counted = record.is_some_and(|record| !record.status.inputs.is_empty());
+        for (task, (line, input)) in &self.lines {
+            lines.insert(*task, if is_counted { format!("{line}\t{input}") } else { format!("{line}\t") });
+        }
+
+        let values = record.map(|record| recorded_values(&record.status)).unwrap_or_default();
+        for name in values.lists.iter().filter_map(|list| list.name.as_ref()) {
+            // A reader that finds columns by their names would lose the earlier one.
+            header.push(if header.contains(name) { format!("{{{name}}}") } else { field(name) });
+        }
+        let mut text = header.join("\t") + "\n";
+        for (task, line) in lines {
+            let named = values.of(task).into_iter().filter(|(name, _)| name.is_some());
+            text += &named.fold(line, |line, (_, value)| line + "\t" + &field(value));
+            text.push('\n');
+        }
+        text
     }
 }
 

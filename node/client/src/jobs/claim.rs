@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use daemon::layout::{FAILED, OWNER, TABLE, owner_text};
+use daemon::layout::{FAILED, OWNER, RECORD, TABLE, owner_text};
 use kernel::IntentId;
 
 use crate::delivery::versions::{move_to_earlier, numbers};
@@ -49,6 +49,7 @@ fn move_aside(folder: &Path, count: u32) -> io::Result<Option<PathBuf>> {
     let succeeded = numbers(folder).filter(|task| *task <= count).map(|task| PathBuf::from(task.to_string()));
     let failed = numbers(&folder.join(FAILED)).filter(|_| !folder.join(FAILED).is_symlink());
     let failed = failed.map(|task| Path::new(FAILED).join(task.to_string()));
-    let names: Vec<_> = succeeded.chain(failed).chain(folder.join(TABLE).exists().then(|| TABLE.into())).collect();
+    let files = [TABLE, RECORD].map(PathBuf::from).into_iter().filter(|name| folder.join(name).exists());
+    let names: Vec<_> = succeeded.chain(failed).chain(files).collect();
     move_to_earlier(folder, &names)
 }

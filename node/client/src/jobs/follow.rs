@@ -227,6 +227,18 @@ impl<V: View> Follower<V> {
         Ok(())
     }
 
+    /// Reads the record, if that is to be written beside the table.
+    async fn read_record(&mut self) {
+        let writer = self.unpacker.writer.as_mut().filter(|_| self.plan.selection.ranges.is_empty());
+        if let Some(writer) = writer.filter(|writer| writer.destinations.main().is_some()) {
+            match self.client.read(routes::record(self.job.id)).await {
+                Ok(record) => writer.record = Some(record),
+                // The results matter more.
+                Err(error) => self.view.note(&self.job, &format!("cannot get the record: {error:#}").cell()),
+            }
+        }
+    }
+
     /// Reads the job again, and the names of nodes if it has a new provider, which may only just have joined.
     async fn refresh(&mut self) -> anyhow::Result<()> {
         let providers = |job: &Intent| job.workloads.iter().filter_map(|workload| workload.node).collect::<Vec<_>>();
@@ -249,6 +261,8 @@ impl<V: View> Follower<V> {
     /// Handles the results. If a signal cancels it, the next call continues with the same result.
     pub async fn follow(&mut self) -> anyhow::Result<()> {
         self.check().await?;
+        // A signal has the table written at once.
+        self.read_record().await;
         let may_change = self.plan.waits && !self.tasks().ended;
         let mut watch = Stopwatch::start();
         let mut wait = Duration::ZERO;
@@ -290,6 +304,9 @@ impl<V: View> Follower<V> {
                 }
                 if may_change || !self.unreadable.is_empty() {
                     self.check().await?;
+                }
+                if may_change || !ended {
+                    self.read_record().await;
                 }
                 self.write_table()?;
                 if ended && self.has_delivered_all() {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::layout::{FAILED, TABLE};
+use daemon::layout::{FAILED, RECORD, TABLE};
 use orchestrator::intent::Out;
 use packages::SentFolder;
 
@@ -47,6 +47,18 @@ impl Sources {
         walk.finish().map(Some)
     }
 
+    /// Returns the path of each source on this machine.
+    pub fn without_destinations(&self) -> impl Iterator<Item = &Path> {
+        self.paths.iter().map(|written| split(Path::new(""), written).0)
+    }
+
+    /// Returns the folder that becomes the working folder, or else `base`.
+    pub(super) fn project(&self, base: &Path) -> PathBuf {
+        let mut sources = self.paths.iter().filter_map(|written| read_source(base, written, &[]).ok());
+        let whole = sources.find(|source| source.name.as_os_str().is_empty());
+        whole.map_or_else(|| Path::new(".").join(base), |source| source.root)
+    }
+
     /// Returns the sources that are folders.
     pub fn folders(&self) -> anyhow::Result<Vec<SentFolder>> {
         let mut folders = Vec::new();
@@ -60,14 +72,22 @@ impl Sources {
     }
 }
 
-/// Reads one `SOURCE[:PATH]`.
-fn read_source(base: &Path, written: &Path, out: &[Out]) -> anyhow::Result<Source> {
-    let path = |bytes| Path::new(OsStr::from_bytes(bytes));
+fn path(bytes: &[u8]) -> &Path {
+    Path::new(OsStr::from_bytes(bytes))
+}
+
+/// Splits `SOURCE[:PATH]`.
+fn split<'a>(base: &Path, written: &'a Path) -> (&'a Path, Option<&'a [u8]>) {
     let bytes = written.as_os_str().as_bytes();
     // Names may contain colons, so the source is the longest beginning that exists.
     let colons = (1..bytes.len()).rev().filter(|at| bytes[*at] == b':');
     let end = [bytes.len()].into_iter().chain(colons).find(|end| base.join(path(&bytes[..*end])).exists());
-    let (source, target) = end.map_or((written, None), |end| (path(&bytes[..end]), bytes.get(end + 1..)));
+    end.map_or((written, None), |end| (path(&bytes[..end]), bytes.get(end + 1..)))
+}
+
+/// Reads one `SOURCE[:PATH]`.
+fn read_source(base: &Path, written: &Path, out: &[Out]) -> anyhow::Result<Source> {
+    let (source, target) = split(base, written);
     let root =
         base.join(source).canonicalize().with_context(|| format!("cannot read {}", base.join(source).display()))?;
     let is_folder = root.is_dir();
@@ -102,7 +122,7 @@ fn earlier_tasks(out: &[Out]) -> BTreeSet<PathBuf> {
     for folder in own.filter_map(|out| Path::new(&out.path).canonicalize().ok()) {
         let Some(last) = claim::last_listed(&folder) else { continue };
         let tasks = numbers(&folder).filter(|task| *task <= last).map(|task| task.to_string());
-        paths.extend(tasks.chain([FAILED, TABLE].map(str::to_owned)).map(|name| folder.join(name)));
+        paths.extend(tasks.chain([FAILED, TABLE, RECORD].map(str::to_owned)).map(|name| folder.join(name)));
     }
     paths
 }

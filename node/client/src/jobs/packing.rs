@@ -6,20 +6,21 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
-use kernel::Quantity;
+use daemon::api::schema::{InputBody, InputVersion, JobInput, JobOrigin, LibraryFile, RecordBody, Uploaded};
+use kernel::{Digest, Quantity};
 use orchestrator::{
-    intent::{Intent, Worker},
+    intent::{Intent, MAX_EARLIER_JOBS, Worker},
     parse::JobFiles,
 };
 use tokio::task::spawn_blocking;
 use worker::values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values};
 
-use super::{input::Sources, placeholders, scattering, values};
+use super::{input::Sources, placeholders, record, scattering, values};
 use crate::{
     Client,
     events::Event,
     packing::{
+        file_digests,
         listing::{File, Listing, stamps_of},
         parts::{self, Part},
         upload::{upload, upload_written},
@@ -30,8 +31,8 @@ use crate::{
 
 /// The steps in which a job's storage grows with its input.
 const STORAGE_STEP: u64 = 16 << 20;
-/// The most archives: a manifest has 256 files.
-const MAX_ARCHIVES: usize = 250;
+/// The most archives. A manifest has 256 files, and the results of each earlier job add one.
+const MAX_ARCHIVES: usize = 250 - MAX_EARLIER_JOBS;
 
 /// The input of a job, before its upload.
 #[derive(Default)]
@@ -43,22 +44,30 @@ pub struct Input {
     pub has_stdin: bool,
     /// What the user may not expect.
     pub notes: Vec<String>,
+    /// The copy of standard input, once [`Self::describe`] has read it.
+    pub stdin: Option<std::fs::File>,
 }
 
-/// Uploads the files that a document names, relative to `base`, and completes its intent.
+/// Uploads the files that a document names, relative to `base`, and completes its intent. Returns the description for its record.
 pub async fn upload_for_document(
     client: &Client,
     intent: &mut Intent,
     base: &Path,
     files: &JobFiles,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<RecordBody> {
     let paths = files.sources.iter().map(|source| daemon::data_dir::home::expand(Path::new(source))).collect();
     let sources = Sources { paths, follow_links: files.follows_links };
     let sweep = intent.job().map(|(_, tasks)| tasks).filter(|tasks| tasks.count > 1 || !files.each.is_empty());
     let out = sweep.and_then(|tasks| tasks.worker.as_ref()).map_or(&[][..], |worker| &worker.out);
     let listing = sources.list(base, out, &*client.reporter)?;
-    let input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
-    input.upload_for(client, intent).await
+    let mut input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
+    let mut origin = record::new_origin(daemon::layout::program(intent), files.each.clone(), record::variables(intent));
+    input.announce(client, &intent.name, "sending");
+    let version = input.describe(client, base, &sources, &mut origin).await?;
+    input.upload_for(client, intent, &version).await?;
+    // A record only has the job's own workload, which can't run again without the others.
+    let is_alone = intent.workloads.len() == 1 && intent.uses.is_empty();
+    Ok(RecordBody { origin: is_alone.then_some(origin), input: version })
 }
 
 impl Input {
@@ -119,7 +128,60 @@ impl Input {
             let storage = &mut component.workload.resources.storage;
             *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
         }
-        Ok(Self { listing, scattered, values, has_stdin, notes })
+        Ok(Self { listing, scattered, values, has_stdin, notes, stdin: None })
+    }
+
+    /// Returns the input of a job that gets the `values` of an earlier one.
+    pub fn repeating(
+        mut listing: Option<Listing>,
+        values: Values,
+        has_stdin: bool,
+        sources: &Sources,
+        intent: &mut Intent,
+    ) -> anyhow::Result<Self> {
+        let Some(worker) = intent.worker_mut() else { return Ok(Self::default()) };
+        worker.input = None;
+        worker.stdin = has_stdin;
+        worker.columns = values.lists.iter().any(|list| list.is_column);
+        if sources.paths.len() > 1 {
+            worker.sources = sources.paths.iter().map(|path| path.display().to_string()).collect();
+        }
+        let scattered =
+            listing.as_mut().filter(|_| worker.scatter).map(|listing| scattering::take(listing, &values.all_paths()));
+        let scattered = scattered.transpose()?.unwrap_or_default();
+        Ok(Self { listing, scattered, values, has_stdin, ..Self::default() })
+    }
+
+    /// Reads the files for the job's record, and adds the digest of standard input to `origin`. Paths are relative to `base`.
+    pub async fn describe(
+        &mut self,
+        client: &Client,
+        base: &Path,
+        sources: &Sources,
+        origin: &mut JobOrigin,
+    ) -> anyhow::Result<InputVersion> {
+        if self.has_stdin {
+            client.reporter.report(Event::ReadingInput);
+            let (file, digest) = spawn_blocking(save_stdin).await??;
+            origin.stdin = Some(file_digests::text(digest, file.metadata()?.len(), &origin.salt));
+            self.stdin = Some(file);
+        }
+        let listed = self.listing.iter().flat_map(|listing| &listing.files);
+        let sent: Vec<_> = listed.chain(&self.scattered).cloned().collect();
+        let files = file_digests::of(client, &sent, &origin.salt).await?;
+        // The commit says nothing about a job without any of the user's files.
+        let has_files = self.listing.is_some() || !origin.mounts.is_empty();
+        let project = sources.project(base);
+        let commit = if has_files { spawn_blocking(move || record::commit(&project, &sent)).await? } else { None };
+        // The path of a file also decides its place in the working folder, so it must stay as it is.
+        let written = |path: PathBuf| if path.is_dir() { record::portable(&path) } else { path.display().to_string() };
+        let sources = sources.paths.iter().map(|path| written(base.join(path))).collect();
+        Ok(InputVersion { version: 0, commit, sources, files })
+    }
+
+    /// Tells the user its [`summary`](Self::summary).
+    pub fn announce(&self, client: &Client, job: &str, verb: &str) {
+        self.summary(verb).iter().for_each(|line| client.reporter.report(Event::Job { name: job, text: line }));
     }
 
     /// Returns the notes, after a line about the files that starts with `verb`.
@@ -130,22 +192,21 @@ impl Input {
         self.listing.iter().flat_map(describe).chain(self.notes.clone()).collect()
     }
 
-    /// Uploads it as the input of the intent's job.
-    pub async fn upload_for(self, client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
-        if let (Some(reference), Some(worker)) = (self.upload(client, &intent.name).await?, intent.worker_mut()) {
-            worker.input = Some(reference);
+    /// Uploads it as the input of the intent's job, once it has been described as `version`.
+    pub async fn upload_for(self, client: &Client, intent: &mut Intent, version: &InputVersion) -> anyhow::Result<()> {
+        let reference = self.upload(client, &intent.name).await?;
+        if let Some(worker) = intent.worker_mut() {
+            worker.input = reference.or(worker.input.take());
+            worker.commit.clone_from(&version.commit);
         }
         Ok(())
     }
 
     /// Uploads it, and returns its reference; `None` if it is empty.
     pub async fn upload(self, client: &Client, job: &str) -> anyhow::Result<Option<String>> {
-        self.summary("sending").iter().for_each(|line| client.reporter.report(Event::Job { name: job, text: line }));
-        let Self { listing, scattered, values, has_stdin, .. } = self;
+        let Self { listing, scattered, values, stdin, .. } = self;
         let mut files = Vec::new();
-        if has_stdin {
-            client.reporter.report(Event::ReadingInput);
-            let mut file = spawn_blocking(save_stdin).await??;
+        if let Some(mut file) = stdin {
             let digest = upload_written(client, move |to| io::copy(&mut file, to).map(drop)).await?;
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
@@ -165,7 +226,7 @@ impl Input {
             let stamps = stamps_of(listing.files.iter().chain(&scattered));
             warn_of_changes(client, job, &spawn_blocking(move || stamps.changed()).await?);
         }
-        if !values.lists.is_empty() {
+        if values != Values::default() {
             let Uploaded { digest, .. } = read(&client.upload(routes::blobs(), serde_json::to_vec(&values)?).await?)?;
             files.push(LibraryFile { name: VALUES_FILE.to_owned(), digest });
         }
@@ -192,12 +253,14 @@ fn warn_of_changes(client: &Client, job: &str, changed: &[PathBuf]) {
 /// Keeps an endless pipe from filling the temporary folder, which may be in memory.
 const MAX_STDIN: u64 = 1 << 30;
 
-/// Copies all of standard input to a temporary file.
-fn save_stdin() -> anyhow::Result<std::fs::File> {
+/// Copies all of standard input to a temporary file, and returns that with its digest.
+fn save_stdin() -> anyhow::Result<(std::fs::File, Digest)> {
     let failed = "cannot copy standard input to a temporary file";
     let mut file = tempfile::tempfile().context(failed)?;
     let size = io::copy(&mut io::stdin().lock().take(MAX_STDIN + 1), &mut file).context(failed)?;
     ensure!(size <= MAX_STDIN, "standard input exceeds {} GiB: send it as a file with --in", MAX_STDIN >> 30);
     file.rewind()?;
-    Ok(file)
+    let digest = Digest::of_content(&file)?;
+    file.rewind()?;
+    Ok((file, digest))
 }

@@ -11,12 +11,12 @@ use std::{fs, io, path::Path};
 
 use anyhow::Context as _;
 use daemon::{
-    api::schema::TaskResult,
-    layout::{Destinations, FAILED, HEADER, TABLE, Table},
+    api::schema::{JobRecord, TaskResult},
+    layout::{Destinations, FAILED, HEADER, RECORD, TABLE, Table, record_text},
 };
 use kernel::{Digest, IntentId, Time};
 
-use super::{claim, remarks::Remarks};
+use super::{claim, remarks::Remarks, repetition::read_file};
 use crate::{
     delivery::{
         Delivery, cannot_write,
@@ -39,6 +39,7 @@ pub(super) struct Writer {
     pub(super) delivery: Delivery,
     pub(super) table: Table,
     pub(super) remarks: Remarks,
+    pub(super) record: Option<JobRecord>,
 }
 
 impl Writer {
@@ -46,7 +47,18 @@ impl Writer {
         let (table, remarks) = Default::default();
         let mut delivery = Delivery::new(job.clone(), id, began);
         delivery.rules.is_source = destinations.is_shell;
-        Self { destinations, job, id, count, has_claimed: false, has_ended: false, delivery, table, remarks }
+        Self {
+            destinations,
+            job,
+            id,
+            count,
+            has_claimed: false,
+            has_ended: false,
+            delivery,
+            table,
+            remarks,
+            record: None,
+        }
     }
 
     /// Makes sure that the folders for the next result hold no results of another job.
@@ -114,7 +126,7 @@ impl Writer {
         move_to_earlier(root, &[name.to_owned()]).map(|aside| self.remarks.aside.extend(aside))
     }
 
-    /// Writes the table of a job with many tasks.
+    /// Writes the table and the record of a job with many tasks.
     pub(super) fn write_table(&mut self) -> anyhow::Result<()> {
         self.abandon();
         let Some(folder) =
@@ -126,19 +138,28 @@ impl Writer {
             // It stays while it has a task.
             let _ = fs::remove_dir(root.join(FAILED));
         }
-        let path = folder.join(TABLE);
-        let mut staging = Staging::default();
-        let mut writing = || {
-            let old = fs::read_to_string(&path).ok().filter(|text| text.starts_with(HEADER));
-            if old.is_none() && path.exists() {
-                self.remarks.aside.extend(move_to_earlier(&folder, &[TABLE.into()])?);
-            }
-            fs::create_dir_all(&folder)?;
-            let new = staging.path_near(&folder)?;
-            fs::write(&new, self.table.text(&old.unwrap_or_default()))?;
-            fs::rename(new, &path)
-        };
-        writing().with_context(|| cannot_write(&path))
+        let old = fs::read_to_string(folder.join(TABLE)).ok().filter(|text| text.starts_with(HEADER));
+        let table = self.table.text(old.as_deref().unwrap_or_default(), self.record.as_ref());
+        let mut files = vec![(TABLE, table, old.is_some())];
+        if let Some(record) = &self.record {
+            let is_own = read_file(&folder.join(RECORD)).is_ok_and(|old| old.status.id == self.id);
+            files.push((RECORD, record_text(record)?, is_own));
+        }
+        for (name, text, is_own) in files {
+            let path = folder.join(name);
+            let mut staging = Staging::default();
+            let mut writing = || {
+                if !is_own && path.exists() {
+                    self.remarks.aside.extend(move_to_earlier(&folder, &[name.into()])?);
+                }
+                fs::create_dir_all(&folder)?;
+                let new = staging.path_near(&folder)?;
+                fs::write(&new, &text)?;
+                fs::rename(new, &path)
+            };
+            writing().with_context(|| cannot_write(&path))?;
+        }
+        Ok(())
     }
 
     /// Returns sentences on how the user's folders differ from the results. Some only apply if it has written `all` results.

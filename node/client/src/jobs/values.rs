@@ -176,8 +176,8 @@ impl Reader<'_> {
 
 /// Returns the name and the values of `NAME=A,B`, unless that is a file.
 fn named_list<'a>(base: &Path, source: &'a str) -> Option<(&'a str, &'a str)> {
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
-    source.split_once('=').filter(|(name, _)| is_name(name) && !base.join(source).exists())
+    let is_word = |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
+    source.split_once('=').filter(|(name, _)| name.split('.').all(is_word) && !base.join(source).exists())
 }
 
 /// Reads a file, or standard input.
@@ -262,6 +262,15 @@ mod tests {
         }
         let combined = tasks("t.csv", "a,b\n1,\"2\n\"\n3, 4", &["n=x,y"], "{a} {b} {n}").unwrap();
         assert_eq!(combined, ["x|1|2\n", "x|3| 4", "y|1|2\n", "y|3| 4"]);
+    }
+
+    #[test]
+    fn names_may_have_dots_between_their_words() {
+        let command = "x={model.depth} {.} {/.} f'{a.b}'";
+        assert_eq!(tasks("words", "a.txt", &["model.depth=2,3"], command).unwrap(), ["2|a.txt", "3|a.txt"]);
+        for source in [".=1", ".a=1", "a.=1", "a..b=1", "/.=1"] {
+            assert!(named_list(Path::new(""), source).is_none(), "{source}");
+        }
     }
 
     #[test]

@@ -92,6 +92,18 @@ impl Entry {
         }
     }
 
+    /// Returns the digest of each file, if they are unchanged since [`Self::store_files`].
+    pub(super) fn recall_files(&self) -> Option<Vec<Option<Digest>>> {
+        let (state, digests) = serde_json::from_slice(&fs::read(self.path.with_extension("files")).ok()?).ok()?;
+        (self.state == Some(state)).then_some(digests)
+    }
+
+    pub(super) fn store_files(&self, digests: &[Option<Digest>]) {
+        let bytes = serde_json::to_vec(&(self.state, digests)).unwrap_or_default();
+        // Without the entry, the next job only takes longer.
+        let _ = fs::write(self.path.with_extension("files"), bytes);
+    }
+
     /// Stores the digest of what was read. If a file has changed meanwhile, its state never matches again.
     pub(super) fn store(&self, digest: Digest) {
         // Without the entry, the next job only takes longer.

@@ -7,6 +7,7 @@
 //! | `handover.rs` | who looks after a member's jobs |
 //! | `amounts.rs` | reads sizes and durations |
 //! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
+//! | `show.rs`, `rerun.rs` | prints a job's state and record; starts a new job from a record |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | prints a job's output and its end; its state; Ctrl-C |
 //! | `screen.rs`, `redirection.rs` | filters output for terminals; rewrites output that goes to a file |
 //! | `shell.rs`, `tools.rs`, `ssh.rs` | a job that is a terminal; its usual programs; reaches it with OpenSSH |
@@ -23,28 +24,25 @@ mod packages;
 mod preview;
 mod progress;
 mod redirection;
+mod rerun;
 mod retry;
 mod run;
 mod screen;
 mod shell;
+mod show;
 mod sources;
 pub(crate) mod ssh;
 mod stop;
 mod tools;
 
 use clap::Subcommand;
-use client::{
-    jobs::{Selection, follow::Follow, stored},
-    read, routes,
-};
-use daemon::api::schema::{Intent, Phase};
+use client::jobs::{Selection, follow::Follow};
+use daemon::api::schema::Phase;
 
 use self::interrupts::Interrupt;
 use crate::{
-    cells::Cell as _,
     cli::{Global, TableArgs, arguments::complete, output::tables},
     exit::OwnError,
-    terminal,
 };
 
 pub(crate) use self::shell::{ShellArgs, shell};
@@ -62,7 +60,7 @@ pub(crate) enum JobCommand {
         #[arg(long)]
         watch: bool,
     },
-    /// Show a job's progress, and its running and failed tasks
+    /// Show a job's progress, its running and failed tasks, and its record
     Show {
         /// The job
         #[arg(add = complete::intents())]
@@ -103,6 +101,8 @@ pub(crate) enum JobCommand {
     },
     /// Run a job's failed and unfinished tasks again, and follow its progress
     Retry(Box<retry::RetryArgs>),
+    /// Run a job or one of its tasks again from its record, unless its files, packages, commit or image have changed
+    Rerun(Box<rerun::RerunArgs>),
     /// Stop a job, keeping the output and files of its running tasks
     Stop {
         /// The job
@@ -129,7 +129,7 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
         JobCommand::Run(args) => Box::pin(run::run(global, *args)).await.map_err(OwnError::wrap),
         JobCommand::Unsent(args) => sources::print_unsent(&args),
         JobCommand::List { watch } => list(global, watch).await,
-        JobCommand::Show { name } => show(global, &name).await,
+        JobCommand::Show { name } => show::show(global, &name).await,
         JobCommand::Attach { name, keep_order } => {
             follow::run(global, Follow { keep_order, ..attached(name) }, Interrupt::Asks).await.map_err(OwnError::wrap)
         }
@@ -144,6 +144,7 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
             follow::run(global, Follow { writes: true, ..Follow::of(selection) }, Interrupt::Detaches).await
         }
         JobCommand::Retry(args) => Box::pin(retry::retry(global, *args)).await.map_err(OwnError::wrap),
+        JobCommand::Rerun(args) => Box::pin(rerun::rerun(global, *args)).await.map_err(OwnError::wrap),
         JobCommand::Stop { name, detach } => stop::stop(global, &name, detach).await,
         JobCommand::HandOver { choice } => handover::choose(global, choice).await,
     }
@@ -167,15 +168,4 @@ async fn list(global: &Global, watch: bool) -> anyhow::Result<()> {
     };
     handover::warn_of_absence(global).await?;
     tables::show_some(global, &tables::JOBS, &TableArgs { watch, state: None, limit: None }, keeps).await
-}
-
-async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
-    let stored = stored::parse(global.client()?.get(stored::route(name, None)).await)?;
-    let print = async |value: &serde_json::Value| {
-        let intent: Intent = read(value)?;
-        let checkpoints = checkpoints::details(&intent.name.cell(), &stored.checkpoints);
-        progress::details(&intent)?.iter().chain(&checkpoints).try_for_each(|line| Ok(terminal::print_line(line)?))
-    };
-    tables::follow(global, routes::intent(name), false, print).await?;
-    stored::ensure_complete(&name.cell(), &stored.missing.unwrap_or_default())
 }

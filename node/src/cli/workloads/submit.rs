@@ -22,7 +22,7 @@ use client::{
     Client, PatientClient,
     handover::Keeper,
     intents::{Submission, delete_data, is_taken},
-    jobs::packing::upload_for_document,
+    jobs::{packing::upload_for_document, record},
     read, routes,
     volumes::fetch,
 };
@@ -264,10 +264,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             client.upload(routes::modules(), bytes.clone()).await?;
         }
     }
-    for (Described { intent, origin, .. }, client) in intents.iter_mut().zip(&clients) {
+    let mut records = BTreeMap::new();
+    for (number, (Described { intent, origin, .. }, client)) in intents.iter_mut().zip(&clients).enumerate() {
         if let Origin::Job { source, files: named } = origin {
             let base = files.get(*source).and_then(|file| file.parent()).unwrap_or(Path::new("."));
-            upload_for_document(client, intent, base, named).await?;
+            records.insert(number, upload_for_document(client, intent, base, named).await?);
         }
     }
     for (Described { bundles, notes, sent, .. }, client) in intents.iter().zip(&clients) {
@@ -280,7 +281,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         }
     }
     let mut ids = Vec::new();
-    for (Described { intent, origin, sent, .. }, keeper) in intents.iter().zip(&keepers) {
+    for (number, (Described { intent, origin, sent, .. }, keeper)) in intents.iter().zip(&keepers).enumerate() {
         let response = submission.send(&keeper.client(&client), intent, origin).await?;
         if matches!(origin, Origin::Application { .. }) && args.contract.is_none() && args.from_backup.is_none() {
             let Applied { id, name, outcome, .. } = read(&response)?;
@@ -288,6 +289,9 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             services::print_warnings(&services::of(&client, id).await.ports);
         }
         let Created { id, notes, .. } = read(&response)?;
+        if let Some(described) = records.get(&number) {
+            record::send(&keeper.client(&client), id, &intent.name, described).await;
+        }
         notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
         if let Some(advice) = handover::advice(keeper) {
             terminal::eprint_line(&format!("{}: {advice}", intent.name.cell()));

@@ -18,7 +18,7 @@ use driver::spec::Limits;
 use futures::TryStreamExt as _;
 use pod_files::user;
 use rear_proto::pod::Container;
-use rear_proto::tasks::SKIPPED_ENTRYPOINT_VARIABLE;
+use rear_proto::tasks::{IMAGE_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE};
 
 use super::digests::Digests;
 use crate::cpu::limit::billionths;
@@ -173,6 +173,7 @@ impl Engine {
             if !command.is_empty() && !command.starts_with(&image.entry_point) {
                 variables.push(format!("{SKIPPED_ENTRYPOINT_VARIABLE}={}", image.entry_point.join(" ")));
             }
+            variables.push(format!("{IMAGE_VARIABLE}={}", image.digests(&container.image)));
             variables.push(format!("{}=1", driver::program::ENTER_VARIABLE));
             match program.copies() {
                 Some(folder) => files.push((folder.to_owned(), program::FOLDER.to_owned())),

@@ -75,7 +75,9 @@ fn command(intent: &Intent) -> Vec<String> {
 pub(crate) async fn download(state: State, Path(id): Path<String>) -> Result<Body, Problem> {
     let id = resolve::intent(&state, &id).await?;
     let jobs = jobs(&state)?;
-    let TasksView { count, out, is_shell, has_ended, .. } = super::tasks(&state, id).await?;
+    let download = jobs.describe(id).await.map_err(unreadable)?;
+    let download =
+        download.ok_or_else(|| Problem::not_found(format!("workload {id} has no tasks, or has been deleted")))?;
     // The check also waits until the results of the ended tasks are stored.
     if let Some([task, ..]) = super::check(jobs, id, None).await?.as_deref() {
         let message = format!(
@@ -84,13 +86,11 @@ pub(crate) async fn download(state: State, Path(id): Path<String>) -> Result<Bod
         );
         return Err(Problem::not_found(message));
     }
-    let name = state.0.agent.read(move |managers, _| managers.orchestrator.name(&id).map(str::to_owned)).await?;
+    // A node that isn't a supernode has to ask for the names of partners.
     let own = serde_json::from_value(crate::node::names(state.clone()).await?.to_value());
     let partners = serde_json::from_value(crate::partners::list(state.clone()).await?.to_value());
     let providers = names::with_partners(own.unwrap_or_default(), partners.unwrap_or_default());
-    let name = name.unwrap_or_else(|| id.to_string());
-    let download = Download { job: id, name, count, outs: out, is_shell, has_ended, providers };
-    Ok(Body::from_stream(jobs.download(download).await))
+    Ok(Body::from_stream(jobs.download(Download { providers, ..download }).await))
 }
 
 pub(crate) async fn show(state: State, Path((id, task)): Path<(String, String)>) -> Answer<TaskDetails> {

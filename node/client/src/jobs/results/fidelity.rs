@@ -191,7 +191,7 @@ fn compare(seed: u64) {
         worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), archive).unwrap();
     }
     let lists = vec![List { values: values.clone(), ..List::default() }];
-    fs::write(at("input").join(VALUES_FILE), serde_json::to_vec(&Values { lists }).unwrap()).unwrap();
+    fs::write(at("input").join(VALUES_FILE), serde_json::to_vec(&Values { lists, only: None }).unwrap()).unwrap();
     let mut fetch = Fetch::new(&at("fetched"), "out", 1, count);
     let tasks = Vec::from_iter(1..=count);
     let remote = script.replace("<v>", "{}").replace("<q>", "{}");

@@ -8,6 +8,7 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use client::{
     Client,
+    jobs::record,
     packages::Packages,
     packing::{
         decisions::Undecided,
@@ -16,7 +17,7 @@ use client::{
     },
 };
 use compose::SINGLE_FILE;
-use daemon::data_dir::home;
+use daemon::{api::schema::JobOrigin, data_dir::home};
 use orchestrator::intent::{Image, Intent, Workload};
 use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
 
@@ -25,8 +26,18 @@ use super::preview;
 /// One `DIR=SOURCE`.
 #[derive(Debug, Clone)]
 pub(super) struct MountArg {
-    target: String,
+    pub(super) target: String,
     source: Source,
+}
+
+impl MountArg {
+    /// Returns the path on this machine that it names.
+    pub(super) fn local_path(&self) -> Option<&Path> {
+        match &self.source {
+            Source::Local(path) | Source::Packages(path) => Some(Path::new(path)),
+            Source::Reference(_) => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -136,6 +147,25 @@ impl Mounts {
         lines
     }
 
+    /// Adds the packages to the job, and describes them and the local mounts for its record.
+    pub(super) async fn prepare(
+        &mut self,
+        client: &Client,
+        job: &mut Intent,
+        origin: &mut JobOrigin,
+    ) -> anyhow::Result<()> {
+        for packages in std::mem::take(&mut self.packages) {
+            let environment = packages.prepare(client, job, |text| preview::note(&job.name, text)).await?;
+            environment.add_to(job)?;
+            environment.describe(origin);
+        }
+        for (target, mount) in &self.local {
+            let recorded = record::of_mount(client, mount, &origin.salt).await?;
+            origin.mounts.insert(target.clone(), recorded);
+        }
+        Ok(())
+    }
+
     /// Stores the local mounts, and makes the job refer to them.
     pub(super) async fn store_for(self, client: &Client, job: &mut Intent) -> anyhow::Result<()> {
         self.summary("mounting").iter().for_each(|line| preview::note(&job.name, line));
@@ -143,9 +173,6 @@ impl Mounts {
             if let Some(warning) = mount.store_for(client, job).await? {
                 preview::note(&job.name, &warning);
             }
-        }
-        for packages in self.packages {
-            packages.prepare(client, job, |text| preview::note(&job.name, text)).await?.add_to(job)?;
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{anyhow, bail};
 use clap::Args;
 use client::{Client, jobs::input::Sources, packages::Packages};
+use daemon::api::schema::JobOrigin;
 use orchestrator::intent::{Intent, PACKAGES_FOLDER};
 use packages::{Search, SentFolder};
 
@@ -42,23 +43,24 @@ impl PackageArgs {
         image: Option<&str>,
         may_search: bool,
     ) -> anyhow::Result<Option<Packages>> {
-        let sent = sources.folders()?;
         if let Some(file) = &self.packages {
-            return Packages::named(file, PACKAGES_FOLDER, image, sent).map(Some);
+            return Packages::named(file, PACKAGES_FOLDER, image, sources.folders()?).map(Some);
         }
-        if !self.are_wanted(may_search) {
-            return Ok(None);
-        }
-
-        let folders = project_folders(&sent)?;
-        let script = defaults::python_script(command);
-        let is_other_language = matches!(defaults::interpreter(command), Some(Interpreter::R | Interpreter::Node));
-        let found = Search { folders: &folders, script, is_other_language }.find().map_err(|error| {
-            anyhow!("{:#}, or pass --no-packages to run without its packages", anyhow::Error::new(error))
-        })?;
-        let place = PACKAGES_FOLDER.to_owned();
-        Ok(found.map(|source| Packages { source, image: None, is_required: false, is_built_in: false, sent, place }))
+        if self.are_wanted(may_search) { search(command, sources) } else { Ok(None) }
     }
+}
+
+/// Returns the packages that a job's project lists.
+pub(super) fn search(command: &[String], sources: &Sources) -> anyhow::Result<Option<Packages>> {
+    let sent = sources.folders()?;
+    let folders = project_folders(&sent)?;
+    let script = defaults::python_script(command);
+    let is_other_language = matches!(defaults::interpreter(command), Some(Interpreter::R | Interpreter::Node));
+    let found = Search { folders: &folders, script, is_other_language }.find().map_err(|error| {
+        anyhow!("{:#}, or pass --no-packages to run without its packages", anyhow::Error::new(error))
+    })?;
+    let place = PACKAGES_FOLDER.to_owned();
+    Ok(found.map(|source| Packages { source, image: None, is_required: false, is_built_in: false, sent, place }))
 }
 
 /// Returns the folders in which the job's project may be.
@@ -94,6 +96,7 @@ pub(super) async fn bring(
     command: &[String],
     usual: &str,
     job: &mut Intent,
+    origin: &mut JobOrigin,
 ) -> anyhow::Result<String> {
     let Some(packages) = packages else { return Ok(usual.to_owned()) };
     // Only the default images are known to have no such tool.
@@ -106,6 +109,7 @@ pub(super) async fn bring(
         );
     }
     environment.add_to(job)?;
+    environment.describe(origin);
     if let Some(version) = environment.python() {
         let variant = if environment.needs_compiler() { "" } else { "-slim" };
         return Ok(format!("python:{version}{variant}"));

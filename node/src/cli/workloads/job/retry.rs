@@ -10,11 +10,11 @@ use client::{
         Selection,
         follow::{Follow, count_results},
         packing::Input,
-        scattering, stored,
+        record, scattering, stored,
     },
     routes,
 };
-use daemon::api::schema::{Intent, RetryBody};
+use daemon::api::schema::{Intent, JobOrigin, RecordBody, RetryBody};
 use kernel::{Quantity, Span};
 use orchestrator::intent::LocalBuild;
 
@@ -86,9 +86,17 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
             }
         }
     }
-    let input = Input { listing, scattered, ..Input::default() }.upload(&client, name).await?;
+    let mut input = Input { listing, scattered, ..Input::default() };
+    let mut version = None;
+    if input.listing.is_some() {
+        input.announce(&client, name, "sending");
+        let recorded = client.read(routes::record(&id)).await?.status.origin;
+        let mut origin = recorded.unwrap_or_else(|| JobOrigin { salt: record::new_salt(), ..JobOrigin::default() });
+        version = Some(input.describe(&client, Path::new(""), &args.sources.parsed(), &mut origin).await?);
+    }
     let mut body = RetryBody {
-        input,
+        input: input.upload(&client, name).await?,
+        commit: version.as_ref().and_then(|version| version.commit.clone()),
         memory: args.memory,
         time: args.time,
         storage: args.disk,
@@ -98,7 +106,8 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     args.logins.parsed().refresh(&client, &tasks, &mut body).await;
     let printed = count_results(&client, &id).await?;
     let response = client.post(routes::retry_job(&id), &body).await?;
-    if body.input.is_some() {
+    if let Some(input) = version {
+        record::send(&client, job.id, name, &RecordBody { origin: None, input }).await;
         note(name, "retrying with the new copy of the input; tasks that have succeeded keep their results");
     } else if tasks.input.is_some() {
         note(name, "retrying with the copy of the input that was sent earlier; pass --in to send changed files");

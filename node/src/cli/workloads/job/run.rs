@@ -11,12 +11,15 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use client::{
     handover::{Keeper, Obstacle},
-    jobs::{Selection, follow::Follow, packing::Input},
+    jobs::{Selection, after::EarlierJobs, follow::Follow, packing::Input, record},
     local_images::{Plan, Replaces},
     packing::decisions::with_decisions,
     read, routes,
 };
-use daemon::api::schema::{Created, SubmitBody};
+use daemon::{
+    api::schema::{Created, RecordBody, SubmitBody},
+    layout::program,
+};
 use kernel::{Digest, IntentId, Quantity, Resources, Span};
 use orchestrator::intent::{
     Component, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, OutKind, Priority, TASK_CPU, TASK_MEMORY, Tasks,
@@ -41,7 +44,7 @@ use super::{
 use crate::{
     cli::{
         Global,
-        arguments::hosts::with_package_hosts,
+        arguments::{complete, hosts::with_package_hosts},
         process::background,
         workloads::options::{LocalImageArgs, LoginArgs, PortOption, Variables, constraints, option_of},
     },
@@ -78,6 +81,10 @@ pub(crate) struct RunArgs {
     disk: Option<Quantity>,
     #[command(flatten)]
     sources: SourceArgs,
+    /// Start once this job has succeeded, with its results in the working folder; repeat the option to wait for
+    /// several jobs
+    #[arg(long, value_name = "NAME", add = complete::intents())]
+    after: Vec<String>,
     /// Read all of standard input before the job starts, and give each task a copy
     #[arg(long)]
     stdin: bool,
@@ -218,6 +225,12 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         (None, Some(client)) => defaults::name(&args.name_source(), &client.read(routes::intents()).await?),
         (None, None) => defaults::name(&args.name_source(), &[]),
     };
+    let earlier = match &client {
+        Some(client) => EarlierJobs::find(client, &args.after).await?,
+        None => EarlierJobs::default(),
+    };
+    let mounted = args.mount.iter().filter_map(MountArg::local_path);
+    earlier.check(&Vec::from_iter(args.each.iter().map(Path::new).chain(mounted)))?;
     let (mut workload, component) = args.workload(&name)?;
     let sources = args.sources.parsed();
     let is_image_default = args.image.is_none() && component.is_none();
@@ -228,7 +241,7 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
     let earlier_out = if is_sweep { &args.out[..] } else { &[] };
     // An installation may write into the project, so the input is listed afterwards.
     let installs = packages.is_some() && client.is_some();
-    let (mounts, mut listing) = with_decisions(&Console, |undecided| {
+    let (mut mounts, mut listing) = with_decisions(&Console, |undecided| {
         let listing = if installs { Ok(None) } else { sources.list_with(Path::new(""), earlier_out, undecided) };
         Ok((Mounts::list(&args.mount, args.sources.follow_links, undecided)?, listing?))
     })?;
@@ -237,15 +250,17 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         !args.stdin || component.is_none(),
         "--stdin needs a container: for a WebAssembly component, pass the data with --mount"
     );
-    let mut intent = args.intent(&name, workload)?;
+    let mut intent = args.intent(&name, workload, earlier.named.clone())?;
     let keeper = match &client {
         Some(client) if !args.here => Keeper::choose(client, &intent).await?,
         Some(_) | None => Keeper::Here,
     };
+    let keeper = earlier.keeper(keeper)?;
     let client = client.map(|own| keeper.client(&own));
+    let mut origin = record::new_origin(String::new(), args.each.clone(), record::variables(&intent));
     if let Some(client) = client.as_ref().filter(|_| installs) {
         check(&intent)?;
-        image = packages::bring(client, packages.take(), &args.command, &image, &mut intent).await?;
+        image = packages::bring(client, packages.take(), &args.command, &image, &mut intent, &mut origin).await?;
         listing = sources.list(Path::new(""), earlier_out, &Console)?;
     }
     let mut input = Input::read(Path::new(""), &sources, listing, &args.each, &mut intent, args.disk.is_none())?;
@@ -276,34 +291,62 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         intent.image_names_mut().for_each(|(reference, _)| reference.clone_from(&image));
         note_image(&name, &image);
     }
+    origin.program = if component.is_some() { record::portable(Path::new(&args.command[0])) } else { program(&intent) };
     images.apply(&client, &mut intent, Replaces::Nothing).await?;
     args.logins.parsed().attach(&client, &mut intent).await;
     if let Some(bytes) = component {
         client.upload(routes::modules(), bytes).await?;
     }
+    mounts.prepare(&client, &mut intent, &mut origin).await?;
     mounts.store_for(&client, &mut intent).await?;
-    input.upload_for(&client, &mut intent).await?;
+    input.announce(&client, &name, "sending");
+    let version = input.describe(&client, Path::new(""), &sources, &mut origin).await?;
+    input.upload_for(&client, &mut intent, &version).await?;
+    let described = RecordBody { origin: Some(origin), input: version };
+    let manner = Manner { may_rename: args.name.is_none(), detaches: args.detach };
+    let id = create(global, &keeper, intent, &described, manner).await?;
+    Ok(Some((id, keeper)))
+}
+
+/// How a job is submitted.
+#[derive(Clone, Copy)]
+pub(super) struct Manner {
+    /// Whether it gets the next number if its name has been taken meanwhile.
+    pub(super) may_rename: bool,
+    pub(super) detaches: bool,
+}
+
+/// Submits a job whose files have been uploaded, and completes its record.
+pub(super) async fn create(
+    global: &Global,
+    keeper: &Keeper,
+    intent: Intent,
+    described: &RecordBody,
+    manner: Manner,
+) -> anyhow::Result<IntentId> {
+    let client = keeper.client(&global.client()?);
+    let name = intent.name.clone();
+    // A shell has no tasks to retry, so only its lab is worth a word.
+    let is_plain_shell = intent.is_shell() && *keeper == Keeper::Laptop(Obstacle::NoLab);
     let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
-    let path = routes::intents().with_query("uniqueName", args.name.is_none());
-    let response = client.post(path, &body).await?;
+    let response = client.post(routes::intents().with_query("uniqueName", manner.may_rename), &body).await?;
     let Created { id, name: given, notes } = read(&response)?;
     if let Some(given) = given.as_ref().filter(|given| **given != name) {
         preview::note(&name, &format!("another job has taken this name meanwhile, so this one is called {given}"));
     }
     let name = given.unwrap_or(name);
+    record::send(&client, id, &name, described).await;
     notes.iter().for_each(|note| preview::note(&name, note));
-    if args.detach {
-        // A shell has no tasks to retry, so only its lab is worth a word.
-        let is_plain_shell = args.idle.is_some() && keeper == Keeper::Laptop(Obstacle::NoLab);
-        if let Some(advice) = handover::advice(&keeper).filter(|_| !is_plain_shell) {
+    if manner.detaches {
+        if let Some(advice) = handover::advice(keeper).filter(|_| !is_plain_shell) {
             preview::note(&name, &advice);
         }
         terminal::print_line(&if global.json() { response.to_string() } else { name })?;
     }
-    Ok(Some((id, keeper)))
+    Ok(id)
 }
 
-fn check(intent: &Intent) -> anyhow::Result<()> {
+pub(super) fn check(intent: &Intent) -> anyhow::Result<()> {
     intent.check().map_err(|invalid| anyhow::anyhow!("{}: {}", option_of(&invalid.path), invalid.why))
 }
 
@@ -318,6 +361,7 @@ impl RunArgs {
             self.each.is_empty() && self.tasks.is_none() && !self.stdin && !self.use_entrypoint && self.retries == 0,
             "a shell is a single task: for --each, --tasks, --stdin, --retries and --use-entrypoint, use `tombolo job run`"
         );
+        ensure!(self.after.is_empty(), "a shell can't wait for a job: run `tombolo job attach` first");
         // The files go back to where they came from, wherever the user attaches.
         let mut shared = None;
         if !self.sources.paths.is_empty() {
@@ -424,11 +468,11 @@ impl RunArgs {
         Ok((workload, None))
     }
 
-    fn intent(&self, name: &str, mut workload: Workload) -> anyhow::Result<Intent> {
+    fn intent(&self, name: &str, mut workload: Workload, after: Vec<IntentId>) -> anyhow::Result<Intent> {
         let out = [&*self.out, &self.out_file].concat();
         let has_files =
             !self.sources.paths.is_empty() || !self.each.is_empty() || !out.is_empty() || self.setup.is_some();
-        let has_worker = has_files || !matches!(workload.image, Image::Wasm { .. });
+        let has_worker = has_files || !after.is_empty() || !matches!(workload.image, Image::Wasm { .. });
         if has_worker && self.disk.is_none() {
             workload.resources.storage = Quantity::bytes(WORKER_STORAGE);
         }
@@ -439,6 +483,7 @@ impl RunArgs {
             shared_folder: self.shared_folder,
             stdin: self.stdin,
             scatter: self.scatter,
+            after,
             ..Worker::default()
         });
         let tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };

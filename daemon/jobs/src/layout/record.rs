@@ -1,0 +1,167 @@
+//! `record.yaml`: writes a job as an intent file, without anything that may be secret.
+
+use daemon_schema::{JobOrigin, JobRecord, RecordStatus, ValueList};
+use orchestrator::intent::{Image, Intent, OutKind};
+use rear_proto::{library::Reference, pod::VolumeSource};
+use serde_json::{Map, Value, json};
+use worker::values::{List, Values};
+
+/// The record of a job with many tasks, beside its table.
+pub const RECORD: &str = "record.yaml";
+/// What a record has in place of the login in a URL.
+pub const HIDDEN_LOGIN: &str = "://***@";
+
+/// Returns the contents of [`RECORD`].
+///
+/// # Errors
+/// If a text can't be written as YAML.
+pub fn record_text(record: &JobRecord) -> anyhow::Result<String> {
+    let yaml = serde_saphyr::to_string(record)?;
+    Ok(format!("# To run this job again, pass this file to `tombolo job rerun` in its project's folder.\n{yaml}"))
+}
+
+/// Returns the values of a job's tasks.
+pub fn recorded_values(status: &RecordStatus) -> Values {
+    let lists = status.values.iter().cloned();
+    let lists = lists.map(|ValueList { name, values, is_column }| List { name, values, is_column });
+    Values { lists: lists.collect(), only: status.task.zip(status.of_tasks) }
+}
+
+/// Returns the `spec` of an intent file with the job alone. `sources` are those of its current input.
+pub(crate) fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[String]) -> Option<Value> {
+    let (component, tasks) = intent.job()?;
+    let workload = &component.workload;
+    let worker = tasks.worker.clone().unwrap_or_default();
+    let each = origin.map(|origin| &origin.each).filter(|each| !each.is_empty());
+    let (files, out): (Vec<_>, Vec<_>) = worker.out.iter().partition(|out| out.kind == OutKind::File);
+    let resources = workload.resources;
+    let mut fields = json!({
+        "name": workload.name,
+        "args": hide_logins(&workload.args),
+        "in": sources,
+        "out": Vec::from_iter(out.iter().map(ToString::to_string)),
+        "outFile": Vec::from_iter(files.iter().map(|file| &file.path)),
+        "setup": hide_logins(worker.setup.as_slice()).pop(),
+        "reach": workload.reach,
+        "wall": workload.wall,
+        "resources": {
+            "cpu": resources.cpu,
+            "memory": resources.memory,
+            "storage": resources.storage,
+            "gpu": Some(resources.gpu).filter(|gpu| !gpu.is_zero()),
+        },
+        "tasks": {
+            "count": each.is_none().then_some(tasks.count),
+            "each": each,
+            "atOnce": component.replicas,
+            "retries": workload.retries,
+            "maxFailures": tasks.max_failures,
+            "sharedFolder": worker.shared_folder,
+            "scatter": worker.scatter,
+        },
+    });
+
+    let mut mounts = Vec::new();
+    match &workload.image {
+        Image::Wasm { mounts: own, .. } => mounts.extend(own),
+        Image::Oci(_) => {}
+        Image::Pod(pod) => {
+            let container = pod.containers.first()?;
+            fields["command"] = json!(hide_logins(&container.command));
+            fields["args"] = json!(hide_logins(&container.args));
+            for mount in &container.mounts {
+                let volume = pod.volumes.iter().find(|volume| volume.name == mount.volume);
+                if let Some(VolumeSource::Library { reference }) = volume.map(|volume| &volume.source) {
+                    mounts.push((&mount.path, reference));
+                }
+            }
+        }
+    }
+    // The origin lists the files of local folders. Their references mean nothing on another node.
+    let is_local = |text: &str| text.parse::<Reference>().is_ok_and(|found| found.item.local_folder().is_some());
+    mounts.retain(|(_, reference)| origin.is_none() || !is_local(reference));
+    fields["mounts"] = Map::from_iter(mounts.into_iter().map(|(path, text)| (path.clone(), json!(text)))).into();
+    let key = if matches!(workload.image, Image::Wasm { .. }) { "wasm" } else { "image" };
+    fields[key] = json!(origin.map_or_else(|| program(intent), |origin| origin.program.clone()));
+
+    Some(without_defaults(json!({
+        "workloads": [without_defaults(fields)],
+        "where": intent.place,
+        "price": intent.ceiling.map(|ceiling| ceiling.to_string()),
+        "priority": Some(intent.priority).filter(|priority| !priority.is_normal()),
+        "wait": intent.wait,
+        "away": intent.away,
+    })))
+}
+
+/// Returns the reference of a job's image, or the digest of its component.
+pub fn program(intent: &Intent) -> String {
+    match intent.job().map(|(component, _)| &component.workload.image) {
+        Some(Image::Wasm { digest, .. }) => format!("sha256:{digest}"),
+        Some(Image::Oci(reference)) => reference.clone(),
+        Some(Image::Pod(pod)) => pod.containers.first().map(|container| container.image.clone()).unwrap_or_default(),
+        None => String::new(),
+    }
+}
+
+/// Removes the fields that are empty or false.
+fn without_defaults(value: Value) -> Value {
+    let Value::Object(fields) = value else { return value };
+    let defaults = [Value::Null, json!(false), json!([]), json!({})];
+    let fields = fields.into_iter().map(|(name, field)| (name, without_defaults(field)));
+    fields.filter(|(_, field)| !defaults.contains(field)).collect()
+}
+
+/// Hides the logins in URLs, such as that of a package index in a command.
+fn hide_logins(words: &[String]) -> Vec<String> {
+    let mut hidden = Vec::new();
+    for word in words {
+        let mut parts = word.split("://");
+        let mut text = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let authority = part.split(['/', ' ', '\n', '\t']).next().unwrap_or_default();
+            match authority.rfind('@') {
+                Some(at) => text.extend([HIDDEN_LOGIN, &part[at + 1..]]),
+                None => text.extend(["://", part]),
+            }
+        }
+        hidden.push(text);
+    }
+    hidden
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use orchestrator::parse;
+
+    use super::*;
+
+    fn intent(spec: &Value) -> Intent {
+        let file = json!({ "apiVersion": "tombolo/v1", "kind": "Intent", "metadata": { "name": "a" }, "spec": spec });
+        parse::parse(&file.to_string()).unwrap().resolve(|path| Err(path.to_owned())).unwrap()
+    }
+
+    #[test]
+    fn spec_is_an_intent_file_that_means_the_same_job() {
+        let job = intent(&json!({
+            "priority": "low", "wait": "2h", "price": "0.5EUR/h",
+            "where": { "domains": ["ben"], "gpu": "gpu-memory>=24Gi" },
+            "workloads": [{
+                "name": "a", "image": "python:3.13", "command": ["echo", "$$x", "", "1"], "out": ["a/", "b:c"],
+                "outFile": "OUT", "setup": "true", "wall": "1h", "reach": ["pypi.org"],
+                "mounts": { "/data": "data:imagenet" },
+                "tasks": { "count": 5, "atOnce": 2, "retries": 1, "maxFailures": 0, "sharedFolder": true },
+                "resources": { "cpu": "0.5", "memory": "1Gi", "storage": "3Gi", "gpu": 1 },
+            }],
+        }));
+        assert_eq!(intent(&spec(&job, None, &[]).unwrap()), job);
+    }
+
+    #[test]
+    fn logins_in_urls_are_hidden() {
+        let words = ["pip -i https://ana:p@ss@index.org/a@b git://token@host", "http://host/@x a@b"].map(str::to_owned);
+        assert_eq!(hide_logins(&words), ["pip -i https://***@index.org/a@b git://***@host", "http://host/@x a@b"]);
+    }
+}

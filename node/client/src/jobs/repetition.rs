@@ -1,0 +1,234 @@
+//! Reads a record as a job to run again. Anybody may have written it, so it only gets to name paths in the user's project.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Component, Path},
+};
+
+use anyhow::{Context as _, bail, ensure};
+use daemon::{
+    api::schema::{InputVersion, JobOrigin, JobRecord, TaskRuns},
+    data_dir::home,
+    layout::{Destinations, HIDDEN_LOGIN, recorded_values},
+};
+use orchestrator::{
+    intent::{Intent, LocalBuild, MAX_SLOTS, Out, OutKind, PACKAGES_FOLDER, Worker},
+    parse::{self, Parsed},
+};
+use rear_proto::{library::Reference, tasks::MAX_TASKS};
+use serde_json::json;
+use worker::values::Values;
+
+use super::{Selection, input::Sources, record};
+use crate::packing::listing::Listing;
+
+/// A recorded job, or one of its tasks.
+pub struct Repetition {
+    pub record: JobRecord,
+    pub origin: JobOrigin,
+    /// The task to run, unless all are to run.
+    task: Option<u32>,
+    /// What made the results of the tasks to run.
+    runs: Vec<TaskRuns>,
+}
+
+/// How a job can get the recorded image.
+#[derive(Debug, PartialEq, Eq)]
+pub enum RecordedImage<'a> {
+    /// By this reference, which has a digest.
+    Pinned(&'a str),
+    /// From this machine. The copy that was sent had this reference.
+    Sent(&'a str),
+    /// By its tag. Only the provider can tell whether that still means this digest.
+    AtProvider(&'a str),
+    /// The tasks had several images, or their provider didn't report one.
+    Unknown,
+    /// No task has run.
+    Unused,
+}
+
+/// Reads a file with a record.
+pub fn read_file(path: &Path) -> anyhow::Result<JobRecord> {
+    let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    // The default limits are too low for the files of a large input. A text without aliases has fewer values than bytes.
+    let options = serde_saphyr::options! {
+        with_snippet: false,
+        strict_booleans: true,
+        budget: serde_saphyr::budget! { max_nodes: text.len(), max_events: 2 * text.len(), },
+    };
+    serde_saphyr::from_str_with_options(&text, options)
+        .with_context(|| format!("{} is not the record of a job", path.display()))
+}
+
+/// Fails unless a path of a record is in the current folder, and isn't hidden. The user can name any other with `option`.
+pub fn check_in_project(path: &Path, option: &str) -> anyhow::Result<()> {
+    let shown = path.display();
+    let real = home::expand(path).canonicalize().with_context(|| {
+        format!("cannot find {shown}: run this command in the project's folder, or name your copy with {option}")
+    })?;
+    let here = Path::new(".").canonicalize()?;
+    ensure!(
+        real.strip_prefix(here).is_ok_and(is_plain),
+        "the record names {shown}, which is hidden or outside this folder: to send it, pass it with {option}"
+    );
+    Ok(())
+}
+
+/// Returns whether a path stays below its start, and has no hidden part.
+fn is_plain(path: &Path) -> bool {
+    path.components().all(|part| match part {
+        Component::CurDir => true,
+        Component::Normal(name) => !name.as_encoded_bytes().starts_with(b"."),
+        Component::ParentDir | Component::RootDir | Component::Prefix(_) => false,
+    })
+}
+
+impl Repetition {
+    pub fn new(record: JobRecord, task: Option<u32>) -> anyhow::Result<Self> {
+        let Some(origin) = record.status.origin.clone().filter(|_| !record.status.inputs.is_empty()) else {
+            bail!("the record doesn't say where the job's files came from: start it again as you did the first time");
+        };
+        ensure!(
+            !record.spec.to_string().contains(HIDDEN_LOGIN),
+            "the record hides a login as {HIDDEN_LOGIN}: put it back in a copy of the record, and pass that file"
+        );
+        let mut runs = record.status.runs.clone();
+        if let Some(task) = task {
+            runs.retain(|run| format!("/{}", run.tasks).parse::<Selection>().is_ok_and(|tasks| tasks.has(task)));
+        }
+        Ok(Self { record, origin, task, runs })
+    }
+
+    /// Returns the job under a new name, without its mounts.
+    pub fn parse(&self, name: &str) -> anyhow::Result<Parsed> {
+        let JobRecord { api_version, kind, spec, .. } = &self.record;
+        let mut file = json!({ "apiVersion": api_version, "kind": kind, "metadata": { "name": name }, "spec": spec });
+        let workloads = file.pointer_mut("/spec/workloads").and_then(|workloads| workloads.as_array_mut());
+        let Some([serde_json::Value::Object(workload)]) = workloads.map(Vec::as_mut_slice) else {
+            bail!("the record must have a single workload");
+        };
+        workload.insert("name".to_owned(), name.into());
+        workload.remove("mounts");
+        parse::parse(&file.to_string())
+            .map_err(|error| anyhow::anyhow!("invalid record: {}: {}", error.path, error.why))
+    }
+
+    /// Returns each mount as `DIR=SOURCE`.
+    pub fn mounts(&self) -> Vec<String> {
+        let shared = self.record.spec["workloads"][0]["mounts"].as_object().into_iter().flatten();
+        let shared = shared.map(|(target, source)| format!("{target}={}", source.as_str().unwrap_or_default()));
+        let local = self.origin.mounts.iter().map(|(target, mount)| format!("{target}={}", mount.source));
+        let packages = self.origin.packages.iter().filter(|(target, _)| *target != PACKAGES_FOLDER);
+        let packages = packages.map(|(target, packages)| format!("{target}=packages:{}", packages.file));
+        shared.chain(local).chain(packages).collect()
+    }
+
+    /// Returns the versions of the input that the tasks had, or else the latest one.
+    fn inputs(&self) -> Vec<&InputVersion> {
+        let all = &self.record.status.inputs;
+        let used = all.iter().filter(|input| self.runs.iter().any(|run| run.input == input.version));
+        if self.runs.is_empty() { all.last().into_iter().collect() } else { used.collect() }
+    }
+
+    /// Returns the sources of the working folder, which must be in the project.
+    pub fn sources(&self, follow_links: bool) -> anyhow::Result<Sources> {
+        let paths = self.inputs().last().into_iter().flat_map(|input| &input.sources).map(Into::into).collect();
+        let sources = Sources { paths, follow_links };
+        for path in sources.without_destinations() {
+            check_in_project(path, "--in")?;
+        }
+        Ok(sources)
+    }
+
+    pub fn image(&self) -> RecordedImage<'_> {
+        let images: BTreeSet<_> = self.runs.iter().map(|run| run.image.as_deref()).collect();
+        let is_named_by_user = |image: &str| Reference::is_one(image) && Reference::is_one(&self.origin.program);
+        match *Vec::from_iter(images) {
+            [] => RecordedImage::Unused,
+            [Some(image)] if image.starts_with("sha256:") => RecordedImage::AtProvider(image),
+            [Some(image)] if is_named_by_user(image) => RecordedImage::Pinned(image),
+            [Some(image)] if Reference::is_one(image) || LocalBuild::parse(image).is_some() => {
+                RecordedImage::Sent(image)
+            }
+            [Some(image)] => RecordedImage::Pinned(image),
+            _ => RecordedImage::Unknown,
+        }
+    }
+
+    /// Sets the number of a job's tasks and the places of their results, and returns their values.
+    pub fn values_for(&self, job: &mut Intent) -> anyhow::Result<Values> {
+        ensure!(!job.is_shell(), "a shell can't run again from its record: start a new one with `tombolo shell`");
+        let mut values = recorded_values(&self.record.status);
+        ensure!(self.origin.each.is_empty() || !values.lists.is_empty(), "the record lacks the values of the tasks");
+        let component = job.workloads.first_mut().context("the record has no workload")?;
+        let tasks = component.tasks.as_mut().context("the record has no tasks")?;
+        if values.only.is_some() {
+            tasks.count = 1;
+        } else if !values.lists.is_empty() {
+            tasks.count = u32::try_from(values.count()).unwrap_or(MAX_TASKS + 1);
+        }
+        if let Some(task) = self.task {
+            ensure!((1..=tasks.count).contains(&task), "the job has no task {task}: use 1 to {}", tasks.count);
+            if tasks.count > 1 {
+                let worker = tasks.worker.as_mut().context("the tasks of a component can only run again together")?;
+                put_beside_task(worker, task, &job.name);
+                values.only = Some((task, tasks.count));
+                tasks.count = 1;
+            }
+        }
+        component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(MAX_SLOTS));
+        // Results must not become hidden settings, or land outside the project.
+        for out in tasks.worker.iter_mut().flat_map(|worker| &mut worker.out) {
+            if !is_plain(Path::new(out.shared.as_ref().unwrap_or(&out.path))) {
+                out.shared = Some(job.name.clone());
+                out.kind = OutKind::Any;
+            }
+        }
+        Ok(values)
+    }
+
+    /// Removes what the earlier job has brought here: the files among `outs` that weren't its input, and the record's `own_file`.
+    pub fn leave_out_results(&self, listing: &mut Listing, outs: &[Out], own_file: Option<&Path>) {
+        let recorded: BTreeSet<_> = self.inputs().into_iter().flat_map(|input| input.files.keys()).collect();
+        let recorded: BTreeSet<_> = recorded.into_iter().flat_map(|name| Path::new(name).ancestors()).collect();
+        let here = Path::new(".").canonicalize().unwrap_or_default();
+        let own_file = own_file.and_then(|path| path.canonicalize().ok());
+        let destinations = Destinations::new(outs.to_vec(), true);
+        let folders: Vec<_> = outs.iter().map(|out| here.join(destinations.folder_of(out))).collect();
+        listing.files.retain(|file| {
+            let matches_out = !outs.is_empty() && destinations.matching(&file.name, false).next().is_some();
+            let is_in_results = folders.iter().any(|folder| file.path.starts_with(folder));
+            let is_result = is_in_results || matches_out && !file.is_folder || own_file.as_ref() == Some(&file.path);
+            !is_result || recorded.contains(&*file.name)
+        });
+    }
+
+    /// Returns a sentence about each difference between the record and what a new job would get.
+    pub fn differences(&self, origin: &JobOrigin, input: &InputVersion) -> Vec<String> {
+        let mut lines = record::origin_differences(&self.origin, origin);
+        let inputs = self.inputs();
+        for recorded in &inputs {
+            let tasks: Vec<_> =
+                self.runs.iter().filter(|run| run.input == recorded.version).map(|run| &*run.tasks).collect();
+            let start = if inputs.len() > 1 { format!("for tasks {}, ", tasks.join(",")) } else { String::new() };
+            lines.extend(record::input_differences(recorded, input).iter().map(|line| format!("{start}{line}")));
+        }
+        for run in self.runs.iter().filter(|run| inputs.iter().all(|input| input.version != run.input)) {
+            lines.push(format!("the record doesn't say which files tasks {} had", run.tasks));
+        }
+        for earlier in &self.record.status.after {
+            lines.push(format!("the results of the job {earlier} were part of the input, but aren't in the record"));
+        }
+        lines
+    }
+}
+
+/// Has the results of one task written beside its earlier ones, as in `results/17.NAME`.
+fn put_beside_task(worker: &mut Worker, task: u32, name: &str) {
+    let destinations = Destinations::new(worker.out.clone(), true);
+    // The literal name of a file can't have a folder of its own.
+    for out in worker.out.iter_mut().filter(|out| out.kind != OutKind::File) {
+        out.shared = Some(destinations.folder_of(out).join(format!("{task}.{name}")).display().to_string());
+    }
+}

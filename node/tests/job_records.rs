@@ -1,0 +1,132 @@
+//! The records of jobs and `job rerun`, with real daemons and a real engine.
+
+use std::{fs, process::Command};
+
+use serde_json::{Value, json};
+use tombolo::sandbox::Output;
+
+use crate::{
+    containers::SETTINGS,
+    jobs::{Lab, finish},
+};
+
+/// Commits all files but the results, and returns the commit.
+fn commit(lab: &Lab) -> String {
+    let script = "git init -q && git add -A -- . ':!results' && git -c user.name=a -c user.email=a@b commit -qm a && git rev-parse HEAD";
+    let output = Command::new("sh").args(["-c", script]).current_dir(&lab.folder).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+async fn job(lab: &Lab, words: &str) -> Output {
+    finish(lab.program(&Vec::from_iter(["job"].into_iter().chain(words.split(' '))))).await
+}
+
+async fn status(lab: &Lab, name: &str) -> Value {
+    let shown = job(lab, &format!("show --json {name}")).await;
+    serde_json::from_str::<Value>(&shown.stdout).unwrap()["record"]["status"].clone()
+}
+
+fn assert_refused(output: &Output, reasons: &[&str]) {
+    assert_eq!(output.code, Some(125), "{output:?}");
+    for reason in reasons {
+        assert!(output.stderr.contains(reason), "{reason}: {output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn table_and_record_say_which_input_and_commit_each_task_had() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("run.sh", "[ $1 = 2 ] && echo $TOMBOLO_COMMIT >results/commit");
+    let first = commit(&lab);
+    let options = "--in . --out results --each model.depth=2,3 --each exit==1+1 --at-once 1";
+    let output = finish(lab.run(options, "/bin/sh run.sh {model.depth}")).await;
+    assert_eq!(output.code, Some(1), "{output:?}");
+
+    lab.write("run.sh", "echo $TOMBOLO_COMMIT >results/commit");
+    let second = commit(&lab);
+    lab.write("untracked.sh", "");
+    let output = job(&lab, "retry batch --in .").await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(lab.read("results/1/commit").trim(), first);
+    assert_eq!(lab.read("results/2/commit").trim(), format!("{second}-dirty"));
+
+    let table = lab.read("results/tasks.tsv");
+    let ends: Vec<_> = table.lines().map(|line| line.splitn(10, '\t').last().unwrap()).collect();
+    assert_eq!(ends, ["input\tmodel.depth\t{exit}", "1\t2\t'=1+1", "2\t3\t'=1+1"]);
+    let status = status(&lab, "batch").await;
+    assert_eq!(status["inputs"][0]["commit"], first);
+    assert_eq!(status["inputs"][1]["files"].as_object().unwrap().len(), 2, "{status}");
+    assert!(status["runs"][1]["image"].as_str().unwrap().contains("sha256:"), "{status}");
+    assert!(lab.read("results/record.yaml").contains(&second));
+
+    let reasons = ["for tasks 1, the file run.sh has changed", "untracked.sh is new", &first];
+    assert_refused(&job(&lab, "rerun batch").await, &reasons);
+    let output = job(&lab, "rerun batch/2").await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn job_or_one_task_runs_again_unless_something_has_changed() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    fs::create_dir(lab.folder.join("data")).unwrap();
+    lab.write("data/on", "hunter2");
+    lab.write("code", "no");
+    let options = "--in code --mount /data=data --out results --each n=010,yes,1e3 --at-once 1 -e KEY=s3cret";
+    let script = "echo {#}/$TOMBOLO_TASKS {n} $KEY $(cat code /data/on) >results/line";
+    let output = finish(lab.run(options, script)).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    let record = lab.read("results/record.yaml");
+    assert!(!record.contains("s3cret"), "{record}");
+    assert!(!record.contains(&kernel::Digest::of(b"hunter2").to_string()), "{record}");
+
+    assert_refused(&job(&lab, "rerun batch").await, &["variables KEY"]);
+    assert_refused(&job(&lab, "rerun batch/4 -e KEY=s3cret").await, &["no task 4"]);
+    let output = job(&lab, "rerun results/record.yaml/2 -e KEY=s3cret --name one").await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(lab.read("results/2.one/line"), "2/3 yes s3cret nohunter2\n");
+    assert_eq!(lab.read("results/record.yaml"), record);
+
+    lab.write("data/on", "hunter3");
+    let again = "rerun results/record.yaml -e KEY=s3cret";
+    assert_refused(&job(&lab, again).await, &["the mounted file /data/on has changed", "1 difference "]);
+    let output = job(&lab, &format!("{again} --force")).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(lab.read("results/1/line"), "1/3 010 s3cret nohunter3\n");
+    assert_eq!(lab.read("results/.earlier/1/1/line"), "1/3 010 s3cret nohunter2\n");
+    assert_eq!(lab.read("results/.earlier/1/record.yaml"), record);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn record_from_somebody_else_stays_in_the_project_and_checks_the_image() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("code", "");
+    let output = finish(lab.run("--in code --out made.txt", "echo a >made.txt")).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    let record = serde_json::from_str::<Value>(&job(&lab, "show --json batch").await.stdout).unwrap()["record"].take();
+    let edited = async |pointer: &str, value: Value, options: &str| {
+        let mut record = record.clone();
+        *record.pointer_mut(pointer).unwrap() = value;
+        lab.write("theirs.yaml", &record.to_string());
+        job(&lab, &format!("rerun theirs.yaml{options}")).await
+    };
+
+    lab.write("../private", "");
+    lab.write(".env", "");
+    std::os::unix::fs::symlink("../private", lab.folder.join("link")).unwrap();
+    for source in ["../private", ".env", "link:a", ".."] {
+        let output = edited("/status/inputs/0/sources", json!([source]), " --force").await;
+        assert_refused(&output, &["hidden or outside this folder"]);
+    }
+    let output = edited("/spec/workloads/0/out", json!(["made.txt:.."]), " --name theirs").await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(lab.read("theirs/made.txt"), "a\n");
+
+    let other = format!("sha256:{}", "0".repeat(64));
+    let output = edited("/status/runs/0/image", json!(other), "").await;
+    assert_ne!(output.code, Some(0), "{output:?}");
+    assert!(output.stderr.contains(&format!("but was {other}")), "{output:?}");
+
+    finish(lab.program(&["delete", "--wait", "batch"])).await;
+    assert_refused(&job(&lab, "rerun batch").await, &["no record"]);
+}
