@@ -140,6 +140,8 @@ bugs! {
     ForgetTasks = "forget-tasks",
     /// An intent looks for a place although an earlier one with the same need still waits.
     JumpLine = "jump-line",
+    /// A job starts when the job that it waits for has ended, even if that job has failed.
+    FollowFailure = "follow-failure",
 
     // -- data, preemption and pools ---------------------------------------------------------------------
     /// A provider deletes kept data when its disk is nearly full.

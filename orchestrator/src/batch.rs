@@ -1,5 +1,6 @@
 //! Runs the tasks of a job in the replicas that are its slots. `state.rs` is the place to start.
 
+pub(crate) mod after;
 mod deliveries;
 mod evidence;
 pub(crate) mod instances;

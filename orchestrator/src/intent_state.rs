@@ -12,7 +12,7 @@ use rear_proto::{Code, Refusal, Row, Table};
 
 use crate::{
     accounts::Accounts,
-    batch::state::Batch,
+    batch::{after::JobStage, state::Batch},
     context::{Context, Timer, TimerKind},
     copies::Copies,
     endpoints::addresses::Endpoints,
@@ -167,6 +167,15 @@ impl IntentState {
     /// Returns when the intent's job has ended, if its results have yet to be fetched.
     pub(crate) fn unfetched_since(&self) -> Option<Time> {
         self.batch.as_ref()?.unfetched_since(&self.set)
+    }
+
+    pub(crate) fn job_stage(&self) -> Option<JobStage> {
+        Some(self.batch.as_ref()?.stage(&self.set))
+    }
+
+    /// Returns the name of a later job that waits for the results of the intent's job.
+    pub(crate) fn awaited_by(&self) -> Option<&String> {
+        self.batch.as_ref()?.awaited_by.as_ref()
     }
 
     /// Returns the parts that a command about tasks acts on.

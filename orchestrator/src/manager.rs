@@ -1,5 +1,6 @@
 //! The manager: keeps the intents and routes each response to its intent.
 
+mod after;
 mod applications;
 mod commands;
 mod data;
@@ -18,7 +19,7 @@ use manager_messages::ToOrchestrator;
 use rear_proto::{RecordError, Refusal, Table, Trace, local::Placement};
 
 use crate::{
-    batch::rows::task_row_of,
+    batch::{after::JobStage, rows::task_row_of},
     config::Config,
     context::{Context, Requests, Timer, TimerKind},
     intent_state::IntentState,
@@ -54,6 +55,8 @@ pub struct Manager {
     line: Line,
     /// The number of the latest submission. These numbers order the intents in the queue.
     submissions: u64,
+    /// Whether a job has reached another stage, which may concern the jobs that wait for it.
+    have_jobs_changed: bool,
     /// The time of this node's start, or of the latest correction of its clock.
     pub(crate) clock_since: Time,
     /// The reason why schedules may not start runs at present, if there is one.
@@ -73,6 +76,7 @@ impl Manager {
             revisions: Revisions::new(),
             line: Line::default(),
             submissions: 0,
+            have_jobs_changed: false,
             clock_since: Time::default(),
             run_refusal: None,
         }
@@ -142,6 +146,7 @@ impl Manager {
             self.report_capacity(cx, capacity, &CapacityState::Gone);
         }
 
+        self.follow_jobs(cx);
         self.move_line(cx);
     }
 
@@ -169,9 +174,12 @@ impl Manager {
         };
 
         let old_capacity = if state.set.buys_capacity() { Some(state.set.capacity()) } else { None };
+        let old_stage = state.job_stage();
         act(state, &mut context);
         state.close(&mut context);
         state.set.watch_starts(&mut context);
+        let stage = state.job_stage();
+        self.have_jobs_changed |= stage != old_stage || stage == Some(JobStage::Unexamined);
 
         let mut changed_capacity = None;
         if let Some(old_capacity) = old_capacity {
@@ -458,6 +466,7 @@ impl kernel::Manager for Manager {
             }
             Input::Recorded { trace: Trace::None | Trace::Served(_), step: _ } => {}
         }
+        self.follow_jobs(cx);
         self.move_line(cx);
     }
 
@@ -524,6 +533,7 @@ impl kernel::Manager for Manager {
                     self.with(cx, intent, |state, cx| state.accounts.request_accounts(cx, &state.set))
                 }
             }
+            self.follow_jobs(cx);
             self.move_line(cx);
         }
     }

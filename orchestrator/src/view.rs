@@ -196,6 +196,12 @@ pub struct TasksView {
     pub input: Option<String>,
     /// Where the user took the input from, if it has several sources.
     pub sources: Vec<String>,
+    /// The jobs that must succeed before it starts.
+    #[serde(default)]
+    pub after: Vec<IntentId>,
+    /// The name of a later job that waits for its results.
+    #[serde(default)]
+    pub awaited_by: Option<String>,
     /// Whether the job runs a copy of one of the user's local images.
     pub has_imported_image: bool,
     pub has_local_folder: bool,

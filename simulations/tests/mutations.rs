@@ -99,8 +99,10 @@ const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> BugSearch {
 }
 
 /// Bugs that no shipped scenario can find, with the reason.
-const OUT_OF_REACH: &[(Bug, &str)] =
-    &[(Bug::LinkAnyPeer, "scenarios carry no streams, so the test `agents::networks::links` finds it")];
+const OUT_OF_REACH: &[(Bug, &str)] = &[
+    (Bug::LinkAnyPeer, "scenarios carry no streams, so the test `agents::networks::links` finds it"),
+    (Bug::FollowFailure, "the users of scenarios never retry a job, so a test in `agents::tasks` finds it"),
+];
 
 /// Calls `make` for each item on all processors; the results are in the order of the items.
 fn each<A: Sync, B: Send>(of: &[A], make: impl Fn(&A) -> B + Sync) -> Vec<B> {

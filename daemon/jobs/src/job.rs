@@ -26,7 +26,7 @@ const BATCH: usize = 512;
 /// The journal is closed after this time without news.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause after the disk or the agent could not take a batch.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a reader waits for entries that the agent has counted already.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -204,7 +204,7 @@ impl Writer {
         if !entries.is_empty() {
             self.store(entries).await;
         }
-        if !all_news.is_empty() && self.report(ExecutorReport::Workers(all_news)).await {
+        if !all_news.is_empty() && report(&self.agent, self.intent, ExecutorReport::Workers(all_news)).await {
             // The connection may have ended; the worker then reports the result again.
             for (run, confirm) in confirmations {
                 let _ = confirm.try_send(run);
@@ -228,7 +228,7 @@ impl Writer {
         let lost: Vec<_> = succeeded.filter(|task| missing.contains(task)).collect();
         if !lost.is_empty() {
             tracing::warn!(tasks = lost.len(), "results in {} are missing or damaged", self.folder.0.display());
-            self.report(ExecutorReport::LoseResults(lost)).await;
+            report(&self.agent, self.intent, ExecutorReport::LoseResults(lost)).await;
         }
         Ok(missing)
     }
@@ -254,16 +254,6 @@ impl Writer {
         }
     }
 
-    /// Returns whether the agent has stored the news.
-    async fn report(&self, news: ExecutorReport) -> bool {
-        loop {
-            match self.agent.command(Command::Control(self.intent, news.clone().into())).await {
-                Err(refusal) if matches!(refusal.code(), Code::Overloaded | Code::Storage) => sleep(RETRY_PAUSE).await,
-                response => return response.is_ok(),
-            }
-        }
-    }
-
     async fn remove(&mut self) {
         self.journal = None;
         self.stored.send_modify(|stored| stored.length = 0);
@@ -273,6 +263,16 @@ impl Writer {
                 tracing::warn!(%error, "cannot remove {}", self.folder.0.display())
             }
             Ok(()) | Err(_) => {}
+        }
+    }
+}
+
+/// Returns whether the agent has stored the news.
+pub(crate) async fn report(agent: &AgentHandle, intent: IntentId, news: ExecutorReport) -> bool {
+    loop {
+        match agent.command(Command::Control(intent, news.clone().into())).await {
+            Err(refusal) if matches!(refusal.code(), Code::Overloaded | Code::Storage) => sleep(RETRY_PAUSE).await,
+            response => return response.is_ok(),
         }
     }
 }

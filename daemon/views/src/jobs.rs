@@ -51,6 +51,8 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         cost: view.cost.iter().map(|(currency, amount)| (currency.to_string(), *amount)).collect(),
         input,
         sources,
+        after: view.after.clone(),
+        awaited_by: view.awaited_by.clone(),
         imported: view.has_imported_image,
         has_local_folder: view.has_local_folder,
         is_shell: view.is_shell,

@@ -29,6 +29,8 @@ pub enum Obstacle {
     PortsOfTasks,
     /// The job has servers, volumes, schedules or networks, which are managed at the user's own node.
     NotOnlyTasks,
+    /// The job waits for this job, which the client's own node looks after.
+    EarlierJob(String),
 }
 
 impl Keeper {

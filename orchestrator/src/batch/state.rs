@@ -11,6 +11,7 @@
 //! `slots.rs` opens and closes slots. `workers.rs` and `instances.rs` give them tasks, and `rows.rs` stores the job.
 //! `stopping.rs` ends a job early, and `retry.rs` resumes it. `waits.rs` and `providers.rs` deal with slots that make
 //! no progress. `lifetimes.rs` and `deliveries.rs` deal with the end of a batch system's allocations.
+//! `after.rs` holds a job back until earlier jobs have succeeded.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{deliveries::Deliveries, evidence::Providers, spending::Spending};
+use super::{after::EarlierJobs, deliveries::Deliveries, evidence::Providers, spending::Spending};
 use crate::{
     batch::tasks::TaskTable,
     context::{Context, TimerKind},
@@ -72,6 +73,10 @@ pub(crate) struct Batch {
     pub(super) is_stopped_by_user: bool,
     /// What the slots are waiting for, as a sentence.
     pub(super) wait: Option<String>,
+    /// How the earlier jobs are doing, while the job waits for them.
+    pub(crate) earlier: Option<EarlierJobs>,
+    /// The name of a later job that waits for this job's results.
+    pub(crate) awaited_by: Option<String>,
     /// When and how the job has ended.
     pub(super) end: Option<(Time, Status)>,
     /// When the user fetched all results of the ended job. Stored in the intent's row.
@@ -116,6 +121,8 @@ impl Batch {
             stopping: None,
             is_stopped_by_user: false,
             wait: None,
+            earlier: None,
+            awaited_by: None,
             end: None,
             fetched: None,
             unstarted: 0,
@@ -249,7 +256,7 @@ impl Batch {
         match verdict {
             Some(Status::Failed { reason }) if has_tasks_left => self.begin_stop(cx, set, reason),
             Some(status) => self.end_job(cx, set, placer, status),
-            None if set.was_placed() => self.run_slots(cx, set, placer),
+            None if set.was_placed() && !set.intent().awaits_jobs() => self.run_slots(cx, set, placer),
             None => {}
         }
     }
@@ -273,7 +280,7 @@ impl Batch {
     }
 
     fn expiry(&self) -> Option<Time> {
-        self.fetched.filter(|_| self.has_workers()).map(|at| at + RESULTS_KEPT)
+        self.fetched.filter(|_| self.has_workers() && self.awaited_by.is_none()).map(|at| at + RESULTS_KEPT)
     }
 
     pub(crate) fn has_expired(&self, now: Time) -> bool {
@@ -371,6 +378,7 @@ impl Batch {
     pub(super) fn note_job_end(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, at: Time, status: Status) {
         self.end = Some((at, status));
         self.stopping = None;
+        self.earlier = None;
         self.is_unsaved = true;
         self.show_job_end(set);
         cx.changed = true;
@@ -473,6 +481,8 @@ impl Batch {
             out: self.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),
             input: self.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
             sources: self.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
+            after: set.intent().earlier_jobs().to_vec(),
+            awaited_by: self.awaited_by.clone(),
             has_imported_image: set.intent().has_imported_image(),
             has_local_folder: set.intent().has_local_folder(),
             is_shell: set.intent().is_shell(),

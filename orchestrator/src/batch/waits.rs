@@ -53,7 +53,7 @@ impl Batch {
         if self.end.is_some() {
             return None;
         }
-        self.wait.as_deref()
+        self.earlier_wait().or(self.wait.as_deref())
     }
 
     /// Returns what holds up a slot at present.

@@ -26,6 +26,10 @@ impl IntentState {
                 let (batch, set, placer) = self.job_parts()?;
                 batch.lose_results(cx, set, placer, &tasks);
             }
+            ExecutorReport::Gathered { original, result } => {
+                let (batch, set, placer) = self.job_parts()?;
+                batch.gathered(cx, set, placer, original.as_deref(), result);
+            }
             ExecutorReport::Workers(all_news) => {
                 let Some(batch) = &mut self.batch else { return Ok(()) };
                 for (request, news) in all_news {

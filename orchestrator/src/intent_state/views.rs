@@ -21,6 +21,7 @@ impl IntentState {
     /// Returns the current phase.
     pub(crate) fn phase(&self) -> Phase {
         match self.set.target() {
+            TargetState::Live if self.intent().awaits_jobs() => Phase::Pending,
             TargetState::Live => self.live_phase(),
             TargetState::Failed => Phase::Failed,
             TargetState::Deleting { .. } if !self.set.is_releasing() => Phase::Deleted,

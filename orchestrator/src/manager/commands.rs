@@ -8,7 +8,7 @@ use crate::{
     context::Context,
     intent::Intent,
     intent_state::IntentState,
-    messages::{Effect, UserCommand},
+    messages::{Effect, Repair, UserCommand},
     replica::kinds::capacity::CapacityState,
     rollout::{
         heirs::{Heirs, check_undivided, heirs, inherit_volumes},
@@ -46,6 +46,7 @@ impl Manager {
             return Err(Refusal::new(Code::Closed, text));
         }
         self.check_submission_limit(&intent)?;
+        self.check_earlier_jobs(&intent)?;
         if contract.is_some() {
             check_fits_manual_contract(&intent)?;
         }
@@ -85,6 +86,8 @@ impl Manager {
 
         self.submissions += 1;
         let number = self.submissions;
+        // The new job may take the name of a job that others are waiting for.
+        self.have_jobs_changed |= state.batch.is_some();
         self.intents.insert(id, state);
         self.with(cx, id, |state, cx| {
             state.placer.submit(cx, &mut state.set, number);
@@ -108,10 +111,11 @@ impl Manager {
     /// Removes the oldest ended intent to make space for a new intent. Returns `false` if none can be removed.
     ///
     /// Intents that have data at providers stay, since they are the only record of where that data is. So do jobs whose
-    /// results have yet to be fetched.
+    /// results have yet to be fetched, or to be passed to a later job.
     fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
         let ended = self.intents.iter().filter(|(_, state)| {
-            state.set.has_ended() && !state.set.custody.has_data_elsewhere() && state.unfetched_since().is_none()
+            let has_needed_results = state.unfetched_since().is_some() || state.awaited_by().is_some();
+            state.set.has_ended() && !state.set.custody.has_data_elsewhere() && !has_needed_results
         });
         let Some((_, id)) = ended.map(|(id, state)| (state.set.timeline.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
@@ -211,9 +215,19 @@ impl Manager {
             UserCommand::NoteFetched => {
                 self.try_with(cx, id, |state, cx| state.job_parts().map(|(batch, set, _)| batch.note_fetched(cx, set)))
             }
-            UserCommand::RetryTasks(repair) => self.try_with(cx, id, |state, cx| state.retry_job(cx, repair)),
+            UserCommand::RetryTasks(repair) => self.retry(cx, id, repair),
         };
         respond(ticket, id, result, cx);
+    }
+
+    fn retry(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, repair: Repair) -> Result<(), Refusal> {
+        // New files need the results of the earlier jobs again.
+        if let Some(state) = self.known_intent(&id)
+            && (repair.input.is_some() || state.intent().awaits_jobs())
+        {
+            self.check_earlier_jobs(state.intent())?;
+        }
+        self.try_with(cx, id, |state, cx| state.retry_job(cx, repair))
     }
 
     /// Deletes an intent and the runs of its schedules. Deleting a recently deleted intent again succeeds.
@@ -223,6 +237,14 @@ impl Manager {
         id: IntentId,
         deletes_data: bool,
     ) -> Result<(), Refusal> {
+        if let Some(state) = self.intents.get(&id)
+            && let Some(later) = state.awaited_by()
+        {
+            let name = &state.intent().name;
+            let text = format!("job '{later}' is waiting for the results of '{name}': delete or stop '{later}' first");
+            return Err(Refusal::new(Code::Closed, text));
+        }
+
         let exists = self.intents.contains_key(&id);
         if exists {
             self.with(cx, id, |state, cx| state.delete(cx, deletes_data));

@@ -160,9 +160,10 @@ impl Manager {
         self.known_intent(id).map(|state| state.set.full_intent())
     }
 
-    /// Returns the needs of an intent's replicas.
+    /// Returns the needs of an intent's replicas. A job has none while it waits for other jobs.
     pub fn needs(&self, id: &IntentId) -> Vec<crate::Need> {
-        self.intents.get(id).into_iter().flat_map(|state| state.set.needs()).collect()
+        let state = self.intents.get(id).filter(|state| !state.intent().awaits_jobs());
+        state.into_iter().flat_map(|state| state.set.needs()).collect()
     }
 
     /// Returns the time at which an intent arrived.
@@ -370,11 +371,11 @@ impl Manager {
         self.intents.values().flat_map(IntentState::versions).flat_map(Intent::library_references).chain(inputs)
     }
 
-    /// Returns the same references, each with the name and the time of submission of its intent.
-    pub fn library_users(&self) -> impl Iterator<Item = (&str, Time, Reference)> {
+    /// Returns the same references, each with its intent and the time of its submission.
+    pub fn library_users(&self) -> impl Iterator<Item = (&Intent, Time, Reference)> {
         self.intents.values().flat_map(|state| {
             let references = state.versions().flat_map(Intent::library_references).chain(state.intent().input());
-            references.map(|reference| (state.intent().name.as_str(), state.set.timeline.arrived(), reference))
+            references.map(|reference| (state.intent(), state.set.timeline.arrived(), reference))
         })
     }
 

@@ -33,6 +33,11 @@ impl Manager {
         if let Err(invalid) = intent.check() {
             return respond(ticket, id, Err(Refusal::new(Code::Malformed, invalid.to_string())), cx);
         }
+        // Otherwise, two jobs could wait for each other.
+        if !intent.earlier_jobs().is_empty() {
+            let text = "a job that waits for other jobs can't replace a workload: give it another name";
+            return respond(ticket, id, Err(Refusal::new(Code::Malformed, text)), cx);
+        }
         let Some(state) = self.intents.get(&id) else {
             let refusal = Refusal::new(Code::NotFound, format!("there is no active workload {id}"));
             return respond(ticket, id, Err(refusal), cx);

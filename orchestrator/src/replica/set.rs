@@ -208,9 +208,10 @@ impl ReplicaSet {
 
     /// Returns how long the intent has waited to run, for the first time or after an interruption.
     ///
-    /// Returns `None` if the intent runs, has ended, or has nothing to run, for example because it only has schedules.
+    /// Returns `None` if the intent runs, has ended, waits for other jobs, or has nothing to run, for example because
+    /// it only has schedules.
     pub(crate) fn waited(&self, now: Time) -> Option<kernel::Span> {
-        if !self.is_live() || self.replicas.is_empty() {
+        if !self.is_live() || self.replicas.is_empty() || self.intent.awaits_jobs() {
             return None;
         }
         self.timeline.waiting_since().map(|since| now.since(since))
@@ -218,7 +219,8 @@ impl ReplicaSet {
 
     /// Returns whether a replica looks for a place.
     pub(crate) fn lacks_place(&self) -> bool {
-        self.is_live() && self.replicas.shown().any(|(_, replica)| replica.on().is_none() && replica.exit.is_none())
+        let may_start = self.is_live() && !self.intent.awaits_jobs();
+        may_start && self.replicas.shown().any(|(_, replica)| replica.on().is_none() && replica.exit.is_none())
     }
 
     pub(crate) fn is_live(&self) -> bool {

@@ -1,5 +1,5 @@
 //! Checks jobs with tasks: each end counts once and is stored before a worker may remove it, a job has no more slots than it
-//! may, an interruption is no failure, and it comes to its end.
+//! may, it only starts once its earlier jobs have succeeded, an interruption is no failure, and it comes to its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,6 +44,8 @@ struct TrackedJob {
     at_once: usize,
     has_workers: bool,
     may_repeat: bool,
+    /// The jobs that it names as earlier ones, until it has started.
+    after: Vec<IntentId>,
     /// The tasks with a reported success.
     reported: BTreeSet<u32>,
     /// Those that it has confirmed.
@@ -65,6 +67,7 @@ impl TrackedJob {
             at_once: component.replicas.into(),
             has_workers: tasks.worker.is_some(),
             may_repeat: component.workload.restart != Restart::Never,
+            after: intent.earlier_jobs().to_vec(),
             stall_limit,
             ..Self::default()
         })
@@ -117,7 +120,27 @@ impl Tasks {
                 _ => {}
             }
         }
-        changed.into_iter().try_for_each(|intent| self.check_job(world, node, managers, intent))
+        for intent in changed {
+            self.check_order(world, node, managers, intent)?;
+            self.check_job(world, node, managers, intent)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that a job only requests capacity once a success of each task of its earlier jobs is in their journals.
+    fn check_order(&mut self, world: &World, node: NodeNo, managers: &Managers, id: IntentId) -> Checked {
+        let Some(job) = self.jobs.get_mut(&(node, id)) else { return Ok(()) };
+        if job.after.is_empty() || managers.orchestrator.requests_of(&id).next().is_none() {
+            return Ok(());
+        }
+        for earlier in std::mem::take(&mut job.after) {
+            let count = managers.orchestrator.tasks(&earlier).map(|tasks| tasks.count as usize);
+            let stored: BTreeSet<_> = world.task_ends(node, earlier).iter().filter_map(success).collect();
+            if count != Some(stored.len()) {
+                return failed("tasks", node, format!("job {id} has started before job {earlier} has succeeded"));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the job that an order may have given a further slot.
@@ -133,7 +156,7 @@ impl Tasks {
                 job.reported.extend(success(end));
                 (job.stalled, job.idle_writes) = (0, 0);
             }
-            JobOrder::Give { .. } | JobOrder::Forget { .. } => {}
+            JobOrder::Give { .. } | JobOrder::Gather { .. } | JobOrder::Forget { .. } => {}
         }
         None
     }
@@ -226,7 +249,7 @@ impl Tasks {
         self.served.retain(|(at, _), _| *at != node);
     }
 
-    /// Checks that each job goes on, unless it waits for capacity or for a provider.
+    /// Checks that each job goes on, unless it waits for capacity, a provider or other jobs.
     pub(super) fn sweep(&mut self, world: &World) -> Checked {
         for (&(node, id), job) in &mut self.jobs {
             let Some(managers) = world.managers(node).filter(|_| !world.is_asleep(node)) else { continue };
@@ -234,6 +257,7 @@ impl Tasks {
             let Some(tasks) = orchestrator.tasks(&id).filter(|tasks| !tasks.has_ended) else { continue };
             let waits = orchestrator.positions().contains_key(&id)
                 || orchestrator.awaits_data(&id)
+                || orchestrator.definition(&id).is_some_and(Intent::awaits_jobs)
                 || orchestrator.workloads(&id).iter().any(|workload| workload.silence.is_some());
             job.stalled += u64::from(!waits);
             // A task without checkpoints starts all over again.

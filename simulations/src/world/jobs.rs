@@ -87,6 +87,8 @@ enum Step {
     Kill { process: u64 },
     /// An executor has stored the results of a batch.
     Stored { job: (NodeNo, IntentId), batch: u64 },
+    /// An executor has added the results of earlier jobs to an input.
+    Gathered { job: (NodeNo, IntentId), input: Option<String> },
 }
 
 impl World {
@@ -101,6 +103,7 @@ impl World {
             Step::Exit { process, run } => self.task_exits(process, run),
             Step::Kill { process } => self.end_leaving(process),
             Step::Stored { job, batch } => self.report_batch(job, batch),
+            Step::Gathered { job, input } => self.report_gathered(job, input),
         }
     }
 

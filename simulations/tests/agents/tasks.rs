@@ -143,6 +143,62 @@ fn tasks_that_must_not_repeat_run_at_most_once_despite_crashes() {
     }
 }
 
+/// Runs three jobs that wait for each other, while nodes crash and their user retries the jobs that fail. The auditor
+/// checks their order.
+fn run_chain(seed: u64) {
+    let tasks = TaskLoad { failures: 300, ..load(6, true) };
+    let mut world = submitted(seed, &tasks);
+    for step in [2, 3] {
+        let mut later = with_tasks(&format!("step-{step}"), &tasks);
+        later.worker_mut().unwrap().after = vec![id(step - 1)];
+        world.submit(BORROWER, id(step), later);
+    }
+    let mut rng = Rng::from_number(seed);
+    for _ in 0..200 {
+        world.run(Span::millis(500 + rng.below(3000)));
+        let Some(managers) = world.managers(BORROWER) else { continue };
+        let phases = [1, 2, 3].map(|step| (id(step), managers.orchestrator.phase(&id(step))));
+        if phases.iter().all(|(_, phase)| *phase == Some(Phase::Succeeded)) {
+            return check_quiet(&mut world);
+        }
+        if rng.below(3) == 0 {
+            let victim = if rng.below(2) == 0 { BORROWER } else { rng.below(3) as NodeNo };
+            world.crash(victim, if rng.below(3) == 0 { CrashKind::Unseen } else { CrashKind::Seen });
+        } else if let Some((job, _)) = phases.iter().find(|(_, phase)| *phase == Some(Phase::Failed)) {
+            world.command(BORROWER, Command::Control(*job, UserCommand::RetryTasks(Repair::default()).into()));
+        }
+    }
+    world.fail("the last job has not succeeded")
+}
+
+#[test]
+fn job_only_starts_once_its_earlier_job_has_succeeded_despite_crashes() {
+    for seed in seeds::seeds(0..12) {
+        let _repeat = PrintsRepeat { seed };
+        run_chain(seed);
+    }
+}
+
+#[test]
+#[should_panic(expected = "has started before job")]
+fn the_check_finds_a_job_that_skips_its_wait() {
+    let mut world = submitted(1, &load(6, true));
+    let mut later = with_tasks("later", &load(6, true));
+    let worker = later.worker_mut().unwrap();
+    worker.after = vec![id(1)];
+    worker.has_earlier_results = true;
+    world.submit(BORROWER, id(2), later);
+    world.run(Span::secs(5));
+}
+
+#[cfg(feature = "planted")]
+#[test]
+#[should_panic(expected = "has started before job")]
+fn the_check_finds_a_job_that_starts_after_a_failure() {
+    let _bug = kernel::planted::Bug::FollowFailure.plant();
+    (0..4).for_each(run_chain);
+}
+
 #[test]
 fn tasks_of_a_provider_that_has_left_run_elsewhere() {
     for worker in [true, false] {

@@ -16,6 +16,7 @@ use archive::Attributes;
 use kernel::{Digest, Time};
 use tar::{Builder, EntryType, Header};
 
+use super::replaced::Replaced;
 use crate::layout::{MAX_NAMES, MIN_NAME, beside};
 
 pub(super) struct Tree<'a> {
@@ -27,6 +28,8 @@ pub(super) struct Tree<'a> {
     bytes: usize,
     /// The end of the name of an item that goes beside another.
     pub(super) suffix: String,
+    /// The paths that the job has deleted. The paths of all items follow at the end.
+    pub(super) replaced: Replaced,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -42,7 +45,8 @@ pub(super) enum Item {
 
 impl<'a> Tree<'a> {
     pub(super) fn new(output: &'a mut dyn Write, now: Time) -> Self {
-        Self { builder: Builder::new(output), now, items: BTreeMap::new(), bytes: 0, suffix: String::new() }
+        let builder = Builder::new(output);
+        Self { builder, now, items: BTreeMap::new(), bytes: 0, suffix: String::new(), replaced: Replaced::default() }
     }
 
     /// Adds an item and the folders above it. Returns its path, which is beside the `wanted` one if something different has that.
@@ -54,6 +58,10 @@ impl<'a> Tree<'a> {
         content: &mut dyn Read,
     ) -> anyhow::Result<PathBuf> {
         let mut path = PathBuf::new();
+        // The folder into which the archive is unpacked needs no item.
+        if wanted == path {
+            return Ok(path);
+        }
         for name in wanted.parent().into_iter().flatten() {
             path = self.put(&path.join(name), Item::Folder, Attributes::default(), &mut io::empty())?;
         }
@@ -95,7 +103,7 @@ impl<'a> Tree<'a> {
         Ok(path)
     }
 
-    pub(super) fn finish(mut self) -> io::Result<()> {
+    pub(super) fn finish(mut self) -> io::Result<Replaced> {
         let mut items = Vec::from_iter(&self.items);
         items.sort_by_cached_key(|(path, _)| Reverse(path.components().count()));
         for (path, (item, attributes)) in items {
@@ -103,7 +111,11 @@ impl<'a> Tree<'a> {
                 self.builder.append_link(&mut header(item, *attributes, self.now), path, target)?;
             }
         }
-        self.builder.finish()
+        self.builder.finish()?;
+        for (path, (item, _)) in self.items {
+            self.replaced.insert(path, item == Item::Folder);
+        }
+        Ok(self.replaced)
     }
 }
 

@@ -1,6 +1,6 @@
 //! `tombolo delete`: ends intents.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context as _, anyhow};
 use clap::Args;
@@ -53,9 +53,11 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     let client = global.client()?;
     // A mistake in one name must not leave the others half deleted.
     let mut ids = Vec::new();
+    let mut earlier = BTreeMap::new();
     for name in &args.ids {
-        let Intent { id, .. } = client.read(routes::intent(name)).await?;
+        let Intent { id, tasks, .. } = client.read(routes::intent(name)).await?;
         ids.extend((!ids.contains(&id)).then_some(id));
+        earlier.insert(id, tasks.map(|tasks| tasks.after).unwrap_or_default());
     }
     for id in ids.iter().filter(|_| !args.delete_data) {
         fetch_mounts(global, &client, *id, args.timeout.unwrap_or(STOP_TIMEOUT)).await.map_err(|error| {
@@ -64,8 +66,12 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     }
     let watch = Stopwatch::start();
     let timeout = args.timeout.unwrap_or(TIMEOUT).to_std();
-    for id in &ids {
+    // A job can only be deleted after the jobs that wait for it.
+    while let Some(id) =
+        ids.iter().find(|id| earlier.contains_key(*id) && !earlier.values().any(|jobs| jobs.contains(id)))
+    {
         request_deletion(&client, *id, args.delete_data, timeout).await?;
+        earlier.remove(id);
     }
     for id in ids {
         if args.wait {

@@ -1,5 +1,6 @@
 //! Jobs with workers: the plans that answer their reports, also when the two cross on the way.
 
+mod after;
 mod allocations;
 mod collecting;
 mod keeping;

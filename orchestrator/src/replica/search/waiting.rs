@@ -211,7 +211,7 @@ impl Placer {
     }
 
     /// Gives an intent that has never run as much time to find capacity as if it had just been submitted.
-    pub(in crate::replica) fn wait_anew(&mut self, set: &mut ReplicaSet, now: Time) {
+    pub(crate) fn wait_anew(&mut self, set: &mut ReplicaSet, now: Time) {
         if !set.timeline.has_run() {
             set.timeline.arrive_at(now);
             self.queue.reset_search();

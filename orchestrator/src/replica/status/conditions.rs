@@ -84,7 +84,7 @@ impl ReplicaSet {
         if replica.silence.is_some() || replica.is_unreachable() {
             return Condition::Silent;
         }
-        if replica.lacks_data() {
+        if replica.lacks_data() || self.intent.awaits_jobs() {
             return Condition::Waiting;
         }
         // Ignore the status of a slot, which only describes its latest task. The slot goes on after each task.

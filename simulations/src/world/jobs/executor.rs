@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent::{Command, CommandResponse};
 use kernel::{IntentId, RequestId, Span};
-use orchestrator::messages::{ExecutorReport, JobOrder, SlotNews, WorkerPlace};
+use orchestrator::messages::{ExecutorReport, Gathered, JobOrder, SlotNews, WorkerPlace};
 use rear_proto::{
     Code, Refusal,
     tasks::{Brief, TaskEnd},
@@ -23,6 +23,9 @@ use crate::{
 const RETRY_PAUSE: Span = Span::millis(500);
 /// The pause after the agent could not take a batch.
 const REPORT_RETRY_PAUSE: Span = Span::secs(1);
+
+/// The time that it takes to add the results of earlier jobs to an input.
+const GATHERING_TIME: Span = Span::secs(1);
 
 /// A slot whose worker an executor follows.
 #[derive(Debug)]
@@ -71,11 +74,20 @@ impl World {
             }
             JobOrder::Leave { request } => drop(self.jobs.slots.remove(&(node, request))),
             JobOrder::Record { intent, end, .. } => self.jobs.journals.entry((node, intent)).or_default().push(end),
+            JobOrder::Gather { intent, input, .. } => {
+                self.schedule_step(GATHERING_TIME, Step::Gathered { job: (node, intent), input });
+            }
             JobOrder::Forget { intent } => {
                 self.jobs.journals.remove(&(node, intent));
                 self.jobs.reports.remove(&(node, intent));
             }
         }
+    }
+
+    /// Reports that the input of a job has the results of its earlier jobs.
+    pub(super) fn report_gathered(&mut self, (node, intent): (NodeNo, IntentId), input: Option<String>) {
+        let report = ExecutorReport::Gathered { original: input.clone(), result: Ok(Gathered { input, size: 0 }) };
+        self.command(node, Command::Control(intent, report.into()), None);
     }
 
     pub(super) fn connect_slot(&mut self, slot: (NodeNo, RequestId), number: u64) {

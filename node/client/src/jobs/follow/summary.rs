@@ -7,7 +7,7 @@ use super::{Follower, View};
 use crate::{
     jobs::stored,
     routes,
-    text::{count, full_name, size},
+    text::{Cell as _, count, full_name, size},
 };
 
 impl<V: View> Follower<V> {
@@ -63,6 +63,8 @@ impl<V: View> Follower<V> {
         // Nobody resumes a shell whose files have been written.
         let reason = if tasks.succeeded + tasks.failed < tasks.count && !tasks.is_shell {
             "it has unfinished tasks"
+        } else if let Some(later) = &tasks.awaited_by {
+            &format!("{} is waiting for its results", later.cell())
         } else if tasks.uncollected {
             &format!("a provider still has some of its files, which `tombolo job retry {name}` collects")
         } else if self.unpacker.unfetched.0 > 0 {

@@ -18,6 +18,8 @@ use crate::{
     terminal,
 };
 
+const WHILE_OFFLINE: &str = "while this machine is offline, the job gets no new providers, and no task is retried";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Choice {
     /// Your lab's node looks after your new jobs and shells
@@ -39,20 +41,24 @@ pub(crate) fn notice(global: &Global) -> String {
 pub(crate) fn advice(keeper: &Keeper) -> Option<String> {
     let obstacle = match keeper {
         Keeper::Lab(name) => {
-            return Some(format!("{} has the job and its files, so you can close your laptop", name.cell()));
+            return Some(format!(
+                "your lab's node, {}, has the job and its files, so you can close your laptop",
+                name.cell()
+            ));
         }
         Keeper::Here => return None,
         Keeper::Laptop(obstacle) => obstacle,
     };
     let cause = match obstacle {
-        Obstacle::NoLab => "this machine looks after the job".to_owned(),
+        Obstacle::NoLab => return Some(WHILE_OFFLINE.to_owned()),
         Obstacle::Unreachable => "your lab's node can't be reached, so the job stays here".to_owned(),
         Obstacle::Refused => "your lab's node refuses your jobs, so this one stays here".to_owned(),
         Obstacle::OwnItem(item) => format!("your lab's node lacks your {}, so the job stays here", item.cell()),
+        Obstacle::EarlierJob(name) => format!("this machine looks after {name}, so the job stays here too"),
         Obstacle::PortsOfTasks => "several tasks have ports, so the job stays here".to_owned(),
         Obstacle::NotOnlyTasks => "the job has servers, volumes, schedules or networks, so it stays here".to_owned(),
     };
-    Some(format!("{cause}: while this machine is offline, the job gets no new providers, and no task is retried"))
+    Some(format!("{cause}: {WHILE_OFFLINE}"))
 }
 
 /// Warns if a list of jobs may lack those of the lab's node.

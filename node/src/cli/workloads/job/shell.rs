@@ -46,7 +46,8 @@ use crate::{
 /// The pause between two attempts to attach.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The options of `job run` that make no sense for a single task with a terminal.
-const HIDDEN_OPTIONS: [&str; 11] = [
+const HIDDEN_OPTIONS: [&str; 12] = [
+    "after",
     "each",
     "scatter",
     "tasks",

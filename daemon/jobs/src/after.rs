@@ -1,0 +1,126 @@
+//! Adds the results of earlier jobs to the input of a job that has waited for them.
+//!
+//! The results of each job become one more archive, which has the same files as its download. All older archives lose
+//! the entries that these results replace, so no two archives disagree about a path.
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, Read as _, Seek as _, SeekFrom},
+    path::PathBuf,
+    time::Duration,
+};
+
+use anyhow::{Context as _, anyhow, ensure};
+use daemon_library::{Library, PublishedFile};
+use futures::{TryStreamExt as _, stream::BoxStream};
+use kernel::{Digest, IntentId};
+use orchestrator::{
+    intent::Worker,
+    messages::{ExecutorReport, Gathered},
+};
+use rear_proto::{
+    Refusal,
+    library::{Blob, Reference},
+};
+use tokio::{sync::oneshot, time::sleep};
+use tokio_util::bytes::Bytes;
+use worker::values::ARCHIVE_ENDING;
+
+use crate::{
+    Jobs,
+    download::{self, Download, Replaced},
+    job::{RETRY_PAUSE, report},
+    scattered,
+};
+
+impl Jobs {
+    /// Makes the new input of a job, and reports it to the agent.
+    pub(crate) async fn gather(self, intent: IntentId, original: Option<String>, jobs: Vec<IntentId>) {
+        let _turn = self.0.gathering.acquire().await;
+        let result = self.add_results(original.as_deref(), &jobs).await.map_err(|error| format!("{error:#}"));
+        report(&self.0.parts.agent, intent, ExecutorReport::Gathered { original, result }).await;
+    }
+
+    async fn add_results(&self, original: Option<&str>, jobs: &[IntentId]) -> anyhow::Result<Gathered> {
+        let library = self.0.parts.library.as_ref().context("this node has no library")?;
+        let mut files = BTreeMap::new();
+        let mut replaced = Replaced::default();
+        let mut size = 0;
+        for (number, job) in jobs.iter().enumerate().rev() {
+            let (results, paths) = self.store_results(library, *job).await?;
+            files.insert(
+                format!("after-{number:02}{ARCHIVE_ENDING}"),
+                without(library, results.digest, &replaced).await?,
+            );
+            replaced.extend(paths);
+            size += results.size;
+        }
+        if let Some(original) = original {
+            let original: Reference = original.parse().map_err(refused)?;
+            let own = library.input_files(&original).await.map_err(refused)?;
+            for (name, mut digest) in own {
+                if name.ends_with(ARCHIVE_ENDING) || name.ends_with(Worker::SCATTERED) {
+                    digest = without(library, digest, &replaced).await?;
+                }
+                files.entry(name).or_insert(digest);
+            }
+        }
+        let files = files.into_iter().map(|(name, digest)| PublishedFile { name, digest }).collect();
+        let input = library.publish_input(files).await.map_err(refused)?;
+        Ok(Gathered { input: Some(input.to_string()), size })
+    }
+
+    /// Stores the results of a job that has succeeded as an archive in the library.
+    async fn store_results(&self, library: &Library, job: IntentId) -> anyhow::Result<(Blob, Replaced)> {
+        // The check also waits until all results are stored.
+        let missing = loop {
+            match self.check(job, None).await? {
+                Some(missing) => break missing,
+                None => sleep(RETRY_PAUSE).await,
+            }
+        };
+        ensure!(missing.is_empty(), "some of them are missing or damaged");
+
+        let download = Download { top: PathBuf::new(), ..self.describe(job).await?.context("a job has been deleted")? };
+        // With a fixed time, all later jobs get the same archive, which is then stored and sent only once.
+        let time = self.0.parts.agent.read(move |managers, _| managers.orchestrator.arrived(&job)).await?;
+        let length = self.job(job).stored_beyond(0, Duration::ZERO).await;
+        let folder = self.folder(job);
+        let (sender, replaced) = oneshot::channel();
+        let pieces = download::stream(move |output| {
+            let written = download.write(&folder, length, time.unwrap_or_default(), output);
+            let _ = sender.send(written.map_err(|error| io::Error::other(format!("{error:#}")))?);
+            Ok(())
+        });
+        Ok((upload(library, pieces).await?, replaced.await?))
+    }
+}
+
+/// Returns an archive without its replaced entries, which is the same archive if it has none.
+async fn without(library: &Library, digest: Digest, replaced: &Replaced) -> anyhow::Result<Digest> {
+    let mut entries = scattered::read(library, digest, worker::archive::entries).await?;
+    let count = entries.len();
+    entries.retain(|(name, _)| !archive::inside(name).is_some_and(|name| replaced.contains(&name)));
+    if entries.len() == count {
+        return Ok(digest);
+    }
+    let path = scattered::intact(library, digest).await?;
+    let pieces = download::stream(move |mut output| {
+        let mut file = File::open(path)?;
+        for (_, range) in entries {
+            file.seek(SeekFrom::Start(range.start))?;
+            io::copy(&mut (&file).take(range.end - range.start), output)?;
+        }
+        archive::write_end(&mut output)
+    });
+    Ok(upload(library, pieces).await?.digest)
+}
+
+async fn upload(library: &Library, pieces: BoxStream<'static, io::Result<Vec<u8>>>) -> anyhow::Result<Blob> {
+    library.upload(pieces.map_ok(Bytes::from), None).await.map_err(refused)
+}
+
+fn refused(refusal: Refusal) -> anyhow::Error {
+    anyhow!(refusal.text())
+}

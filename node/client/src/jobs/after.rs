@@ -1,0 +1,129 @@
+//! Finds the jobs that a new job waits for, and refuses what wouldn't work as if the jobs ran one after another here.
+
+use std::path::{self, Path, PathBuf};
+
+use daemon::{
+    api::schema::{ApiError, Intent, Tasks},
+    layout::Destinations,
+};
+use kernel::IntentId;
+use orchestrator::intent::Out;
+use rear_proto::Code;
+
+use crate::{
+    Client,
+    handover::{Keeper, Obstacle},
+    intents::is_deleted,
+    routes,
+    text::full_name,
+};
+
+/// The jobs whose results a new job gets.
+#[derive(Default)]
+pub struct EarlierJobs {
+    /// The jobs that the user has named.
+    pub named: Vec<IntentId>,
+    /// Those jobs, and their earlier jobs in turn.
+    all: Vec<Intent>,
+}
+
+/// Why a job can't wait for another one.
+#[derive(Debug, thiserror::Error)]
+pub enum CannotWait {
+    #[error("--after {0}: it is not a job, or has been deleted; `tombolo job list` shows your jobs")]
+    NoJob(String),
+    #[error(
+        "your lab's node looks after {0}, but this job has to stay on this node, so it can't wait for {0}: start all \
+         of these jobs with --here, or fetch the results of {0} and leave it out of --after"
+    )]
+    AtLab(String),
+    #[error(
+        "the results of {job} go to {folder}, which isn't a path in the working folder: run {job} with a relative \
+         folder in --out, or fetch its results and leave out --after"
+    )]
+    Outside { job: String, folder: String },
+    #[error(
+        "{path} would be read now, without the results of {job}: let your program read it from the working folder, or \
+         fetch those results and leave out --after"
+    )]
+    ReadTooEarly { job: String, path: String },
+}
+
+impl EarlierJobs {
+    /// Finds the jobs that these names refer to now.
+    pub async fn find(client: &Client, names: &[String]) -> anyhow::Result<Self> {
+        let mut found = Self::default();
+        let mut indirect = Vec::new();
+        for name in names {
+            let job: Intent = client.read(routes::intent(name)).await?;
+            let Some(tasks) = job.tasks.as_ref().filter(|_| !is_deleted(&job)) else {
+                return Err(CannotWait::NoJob(full_name(&job)).into());
+            };
+            indirect.extend_from_slice(&tasks.after);
+            found.named.push(job.id);
+            found.all.push(job);
+        }
+        while let Some(id) = indirect.pop() {
+            if found.all.iter().any(|job| job.id == id) {
+                continue;
+            }
+            match client.read(routes::intent(id)).await {
+                Ok(job) if is_deleted(&job) => {}
+                Ok(job) => {
+                    indirect.extend(job.tasks.iter().flat_map(|tasks| &tasks.after));
+                    found.all.push(job);
+                }
+                Err(error) if error.downcast_ref().and_then(ApiError::code) == Some(Code::NotFound) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(found)
+    }
+
+    /// Checks that the new job will find all results. `read_now` has the local paths that it takes other than as input.
+    pub fn check(&self, read_now: &[&Path]) -> anyhow::Result<()> {
+        for job in &self.all {
+            let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.is_shell) else { continue };
+            for results in named_results(tasks) {
+                if archive::inside(&results).is_none() {
+                    return Err(
+                        CannotWait::Outside { job: full_name(job), folder: results.display().to_string() }.into()
+                    );
+                }
+                let results = path::absolute(results)?;
+                for written in read_now {
+                    let path = path::absolute(Path::new(".").join(written))?;
+                    if path.starts_with(&results) || results.starts_with(&path) {
+                        return Err(CannotWait::ReadTooEarly {
+                            job: full_name(job),
+                            path: written.display().to_string(),
+                        }
+                        .into());
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the node that has the earlier jobs. Without them, the new job would go to the `usual` one.
+    pub fn keeper(&self, usual: Keeper) -> Result<Keeper, CannotWait> {
+        let keeper = match (usual, self.all.iter().find(|job| job.lab.is_none())) {
+            (Keeper::Lab(_), Some(here)) => Keeper::Laptop(Obstacle::EarlierJob(full_name(here))),
+            (usual, _) => usual,
+        };
+        match (&keeper, self.all.iter().find(|job| job.lab.is_some())) {
+            (Keeper::Here | Keeper::Laptop(_), Some(at_lab)) => Err(CannotWait::AtLab(full_name(at_lab))),
+            _ => Ok(keeper),
+        }
+    }
+}
+
+/// Returns the local files and folders that a job has named for its results.
+fn named_results(tasks: &Tasks) -> Vec<PathBuf> {
+    let files = tasks.out_files.iter().map(|name| Out::file(name));
+    let outs = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
+    let destinations = Destinations::new(outs, tasks.count > 1);
+    let paths = destinations.roots().into_keys().chain(destinations.merged());
+    paths.filter(|path| path != Path::new(".")).collect()
+}

@@ -1,0 +1,65 @@
+//! Jobs that wait for other jobs, with real daemons and a real engine.
+
+use std::fs;
+
+use tombolo::sandbox::Output;
+
+use crate::{
+    containers::{IMAGE, SETTINGS},
+    jobs::{Lab, finish},
+};
+
+async fn command(lab: &Lab, line: &str) -> Output {
+    finish(lab.program(&Vec::from_iter(line.split(' ')))).await
+}
+
+async fn submit(lab: &Lab, options: &str, script: &str) -> Output {
+    let line = format!("job run --detach --image {IMAGE} --cpu 100m --memory 256Mi --disk 64Mi --in . {options}");
+    let mut command = lab.program(&Vec::from_iter(line.split(' ')));
+    command.args(["--", "/bin/sh", "-c", script]);
+    finish(command).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn last_step_gets_the_results_of_all_earlier_steps_instead_of_stale_copies() {
+    let Some(mut lab) = Lab::new(SETTINGS).await else { return };
+    for folder in ["prepared", "results/1", "results/7"] {
+        fs::create_dir_all(lab.folder.join(folder)).unwrap();
+    }
+    for file in ["prepared/data", "prepared/old", "results/1/old", "results/7/score", "results/notes"] {
+        lab.write(file, "stale\n");
+    }
+    let prepare = "[ -e fixed ] && busybox rm prepared/old && echo new >prepared/data && echo x >prepared/.envrc";
+    let sweep = "echo $(cat prepared/data) {} >results/score";
+    let summarise = "[ -e checked ] && busybox ls prepared results results/1 && cat results/*/score prepared/data && \
+                     [ ! -e prepared/.envrc ]";
+    for (options, script) in [
+        ("--name prepare --out prepared", prepare),
+        ("--name sweep --after prepare --each x=a,b --out results", sweep),
+        ("--name summarise --after sweep", summarise),
+    ] {
+        let output = submit(&lab, options, script).await;
+        assert_eq!(output.code, Some(0), "{output:?}");
+    }
+    let refusal = submit(&lab, "--after sweep --each prepared/data", "true").await;
+    assert!(refusal.stderr.contains("without the results of prepare"), "{refusal:?}");
+
+    assert_eq!(command(&lab, "job wait prepare").await.code, Some(1));
+    lab.pair.borrower.kill().await.unwrap();
+    lab.pair.borrower.start().await.unwrap();
+    for line in ["job show summarise", "job list", "explain sweep"] {
+        let output = command(&lab, line).await;
+        assert!(output.stdout.contains("prepare has failed"), "{output:?}");
+    }
+    let refusal = command(&lab, "delete prepare").await;
+    assert!(refusal.stderr.contains("is waiting for the results of 'prepare'"), "{refusal:?}");
+
+    lab.write("fixed", "");
+    assert_eq!(command(&lab, "job retry prepare --in . --detach").await.code, Some(0));
+    assert_eq!(command(&lab, "job wait summarise").await.code, Some(1));
+    lab.write("checked", "");
+    let output = command(&lab, "job retry summarise --in .").await;
+    let listing = "prepared:\ndata\n\nresults:\n1\n2\nnotes\nrecord.yaml\ntasks.tsv\n\nresults/1:\nscore\n";
+    assert_eq!(output.stdout, format!("{listing}new a\nnew b\nnew\n"), "{output:?}");
+    assert_eq!(output.code, Some(0), "{output:?}");
+}
