@@ -238,6 +238,7 @@ impl RunningNode {
                     Arc::clone(&run.clock),
                     gateway.clone(),
                     bundles,
+                    config.library.kept_share,
                 )
             });
             let jobs = Jobs::new(daemon_jobs::Parts {

@@ -9,8 +9,10 @@
 //! | `kept.rs` | the folders on this machine, and the order in which they give way |
 //! | `sent.rs` | the copies that providers have of this node's folders |
 //! | `deletion.rs` | takes a deletion to those providers |
+//! | `held.rs` | the blobs and folders of each user of this node |
 
 mod deletion;
+pub(crate) mod held;
 pub(crate) mod identity;
 mod kept;
 mod sent;
@@ -26,6 +28,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use self::deletion::Rounds;
 pub use self::{
     deletion::ATTEMPT_TIMEOUT,
+    held::Held,
     identity::{Borrower, Folder, Lodger},
     kept::Kept,
     sent::{Deletion, Sent},
@@ -35,7 +38,8 @@ use crate::messages::{Context, Effect, FolderCommand};
 /// The starts of the rows' keys.
 const KEPT: &str = "executor/kept-folders/";
 const SENT: &str = "executor/sent-folders/";
-/// The most records of each kind. Beyond that, those that were used longest ago are dropped.
+const HELD: &str = "executor/held-blobs/";
+/// The most records of kept folders, and of sent ones. Beyond that, those that were used longest ago are dropped.
 const MAX_RECORDS: usize = 1024;
 
 /// What this node remembers about folders.
@@ -45,27 +49,42 @@ pub struct Folders {
     kept: Records<Key, Kept>,
     /// By the secret that deletes the copies.
     sent: Records<Digest, Sent>,
+    /// By their user and digest.
+    held: Records<Key, Held>,
     rounds: Rounds,
 }
 
 impl Folders {
     pub(crate) fn new(signer: &Signer) -> Self {
-        Self { kept: Records::new(KEPT, signer), sent: Records::new(SENT, signer), rounds: Rounds::default() }
+        Self {
+            kept: Records::new(KEPT, signer),
+            sent: Records::new(SENT, signer),
+            held: Records::new(HELD, signer),
+            rounds: Rounds::default(),
+        }
     }
 
     /// Returns whether a row of the table `starts` is about a folder.
     pub fn is_own_row(key: &[u8]) -> bool {
-        key.starts_with(KEPT.as_bytes()) || key.starts_with(SENT.as_bytes())
+        [KEPT, SENT, HELD].iter().any(|prefix| key.starts_with(prefix.as_bytes()))
     }
 
     pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
-        if key.starts_with(KEPT.as_bytes()) { self.kept.restore(key, value) } else { self.sent.restore(key, value) }
+        if key.starts_with(KEPT.as_bytes()) {
+            self.kept.restore(key, value)
+        } else if key.starts_with(HELD.as_bytes()) {
+            self.held.restore(key, value)
+        } else {
+            self.sent.restore(key, value)
+        }
     }
 
     pub(crate) fn carry_out(&mut self, cx: &mut Context<'_>, ticket: Ticket, command: FolderCommand) {
         match command {
             FolderCommand::Keep { folder, borrower, bytes } => self.keep(cx, folder, borrower, bytes),
             FolderCommand::Send { folder, offer, bytes, secret } => self.note_sent(cx, folder, offer, bytes, secret),
+            FolderCommand::Hold(blobs) => self.hold(cx, blobs),
+            FolderCommand::Release(blobs) => self.release(cx, blobs),
             FolderCommand::Evict(key) => self.drop_files(cx, key),
             FolderCommand::Delete(meant) => {
                 for (folder, lodger) in meant {

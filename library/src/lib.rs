@@ -34,7 +34,7 @@ mod tests;
 
 pub use catalogue::{COMMIT_DIGITS, Item, NEWEST, Revision, Share, State, subject};
 pub use criteria::{Criteria, Kind, selects};
-pub use folders::{ATTEMPT_TIMEOUT, Borrower, Deletion, Folder, Folders, Kept, Lodger, Sent};
+pub use folders::{ATTEMPT_TIMEOUT, Borrower, Deletion, Folder, Folders, Held, Kept, Lodger, Sent};
 pub use manager::Manager;
 pub use messages::{Command, Effect, FolderCommand, Input, RoundId};
 pub use subscription::{DEFAULT_INTERVAL, Subscription, SubscriptionId};

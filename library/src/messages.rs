@@ -12,7 +12,10 @@ use rear_proto::{
 
 use crate::{
     criteria::Criteria,
-    folders::identity::{Borrower, Folder, Lodger},
+    folders::{
+        held::Held,
+        identity::{Borrower, Folder, Lodger},
+    },
     subscription::{Subscription, SubscriptionId},
 };
 
@@ -157,6 +160,10 @@ pub enum FolderCommand {
     Keep { folder: Folder, borrower: Option<Borrower>, bytes: u64 },
     /// The provider of an offer gets a folder. The random `secret` deletes its copies, unless it has such a secret already.
     Send { folder: Folder, offer: FlavourId, bytes: u64, secret: Digest },
+    /// Users have sent these blobs, or are sending them.
+    Hold(Vec<Held>),
+    /// These blobs are gone, or their users no longer need them.
+    Release(Vec<Held>),
     /// The space of this [idle](crate::Folders::idle) folder is needed.
     Evict(Key),
     /// Delete the folders of these owners from this machine, and this node's own from its providers too.

@@ -99,7 +99,8 @@ pub(crate) async fn login(state: State) -> Answer<LibraryLogin> {
 /// Stores the bytes of a file.
 pub(crate) async fn upload(state: State, body: Body) -> Answer<Uploaded> {
     let size = body.size_hint().exact();
-    let stored = state.library()?.upload(body.into_data_stream().map_err(std::io::Error::other), size).await?;
+    let stored =
+        state.library()?.upload_for(state.user(), body.into_data_stream().map_err(std::io::Error::other), size).await?;
     Ok(axum::Json(Uploaded { digest: stored.digest, size: usize::try_from(stored.size).unwrap_or(usize::MAX) }))
 }
 
@@ -109,7 +110,7 @@ pub(crate) async fn download(state: State, Path(digest): Path<String>) -> Result
     let missing = || Problem::not_found(format!("the file {digest} is not on this machine"));
     state.library()?.check_blob(digest).await;
     // A client that finds a file doesn't upload it.
-    state.library()?.touch(digest).ok_or_else(missing)?;
+    state.library()?.touch_for(state.user(), digest).await.ok_or_else(missing)?;
     let file = state.library()?.store().open_blob(digest).map_err(|_| missing())?;
     Ok(Body::from_stream(tokio_util::io::ReaderStream::with_capacity(tokio::fs::File::from_std(file), 256 << 10)))
 }
@@ -128,6 +129,7 @@ pub(crate) async fn import(state: State, Json(body): Json<ImportBody>) -> Answer
         ownership::deny_to_users(&state, "publish in the library")?;
     }
     let (item, revision) = named(&body.item, &body.revision)?;
+    state.library()?.check_manifest(state.user(), body.manifest).await?;
     state.library()?.import(item, revision, body.manifest).await?;
     Ok(axum::Json(DONE))
 }
@@ -168,7 +170,8 @@ pub(crate) async fn parts(state: State, Json(body): Json<RevisionBody>) -> Answe
 /// Copies the missing files of a revision to this machine, for a limited time.
 pub(crate) async fn fetch(state: State, Json(body): Json<RevisionBody>) -> Answer<Fetched> {
     let (item, revision) = named(&body.item, &body.revision)?;
-    let (bytes, present_bytes) = state.library()?.fetch(&item, revision, FETCH_TIME).await?;
+    let (bytes, present_bytes) = state.library()?.fetch(&item, revision.clone(), FETCH_TIME).await?;
+    state.library()?.give_revision(state.user(), &item, revision).await?;
     Ok(axum::Json(Fetched { bytes, present_bytes }))
 }
 

@@ -149,7 +149,8 @@ kernel::settings! {
         /// Percentage of the library's available space that is reserved for this node, up to 50. The available space is
         /// the part of the library that this node's own files don't already use. Borrowers who run workloads here store
         /// their files in that space. Each borrower must leave the same percentage free for other borrowers too. With
-        /// 10, all borrowers together can use 90% of the available space, and a single borrower 80%.
+        /// 10, all borrowers together can use 90% of the available space, and a single borrower 80%. Likewise, each of
+        /// this node's users can use 80% of the space that the owner and the other users leave.
         ///
         /// The room is the space that this node's own files leave.
         pub kept_share: u8,

@@ -91,9 +91,8 @@ impl Claims {
             let needed = bytes(&self.with(wanted, |claim| claim.budget.is_some_and(|other| other.id == budget.id)));
             exceeds(needed, budget.limit, "your storage limit is")
         };
-        let part = room / 100 * u64::from(limits.kept_share.min(50));
-        let for_all = room - part;
-        let for_one = room - 2 * part;
+        let for_all = room - kept_part(room, limits.kept_share);
+        let for_one = for_one(room, limits.kept_share);
         let of_contract = bytes(&self.with(wanted, |claim| claim.instance.allocation == by.instance.allocation));
         let of_borrower = bytes(&self.with(wanted, |claim| claim.borrower == by.borrower));
         let allowance = by.storage.max(limits.least_allowance);
@@ -112,6 +111,15 @@ impl Claims {
         let meant = self.0.values().filter(|(claimant, _)| is_meant(claimant));
         meant.flat_map(|(_, blobs)| blobs).chain(wanted).copied().collect()
     }
+}
+
+fn kept_part(room: u64, kept_share: u8) -> u64 {
+    room / 100 * u64::from(kept_share.min(50))
+}
+
+/// Returns how much of the room a single borrower or user may have.
+pub(super) fn for_one(room: u64, kept_share: u8) -> u64 {
+    room - 2 * kept_part(room, kept_share)
 }
 
 fn bytes(blobs: &Blobs) -> u64 {

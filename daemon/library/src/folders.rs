@@ -15,7 +15,7 @@ use library::{Borrower, Folder, FolderCommand, Folders, Kept};
 use rear_proto::library::{FolderTerms, LibraryAnswer, LibraryRequest};
 
 pub use self::listing::{Deleted, FolderView};
-use crate::{Library, client::ask, copy::Source, hosted_manifests, manifests_in_use, wanted_manifests, with_contents};
+use crate::{Library, client::ask, copy::Source, folders_in_use, hosted_manifests, wanted_manifests, with_contents};
 
 /// The time between two looks at the disk, the transfers and the deleted folders.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -51,7 +51,7 @@ impl Library {
     }
 
     /// Changes those records. They only describe a cache, so work goes ahead even if the ledger can't store the change yet.
-    async fn change_folders(&self, command: FolderCommand) {
+    pub(crate) async fn change_folders(&self, command: FolderCommand) {
         self.0.agent.report(Command::Folders(command)).await;
         let _ = tokio::time::timeout(STORE_TIMEOUT, self.0.agent.flush()).await;
     }
@@ -129,18 +129,12 @@ impl Library {
 
     /// Lets the blobs of these manifests give way as soon as nothing refers to them.
     pub(crate) async fn note_replaceable(&self, manifests: Vec<Digest>) {
-        let store = self.0.store.clone();
-        let noting = move || {
-            let mut blobs = BTreeSet::new();
-            with_contents(&store, manifests, &mut blobs);
-            store.note_replaced(&blobs);
-        };
-        let _ = tokio::task::spawn_blocking(noting).await;
+        self.0.store.note_replaced(&self.blobs_behind(manifests).await.unwrap_or_default());
     }
 
     /// Removes the files of the deleted folders that nothing uses any more.
     async fn remove_deleted_folders(&self) {
-        let query = |managers: &Managers, _| managers.library.folders().removable(manifests_in_use(managers));
+        let query = |managers: &Managers, _| managers.library.folders().removable(folders_in_use(managers));
         let removable = self.0.agent.read(query).await.unwrap_or_default();
         if removable.is_empty() {
             return;

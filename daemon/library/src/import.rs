@@ -1,7 +1,5 @@
 //! Stores an uploaded image as a revision.
 
-use std::collections::BTreeSet;
-
 use blob_store::manifest::Kind;
 use kernel::Digest;
 use library::Command;
@@ -11,7 +9,7 @@ use rear_proto::{
     library::{Blob, ItemName, MAX_BLOBS, Reference, RevisionName},
 };
 
-use super::{Library, copy::parse, on_disk, with_contents};
+use super::{Library, copy::parse};
 
 impl Library {
     /// Stores a draft whose manifest, configuration and layers are blobs already.
@@ -33,13 +31,7 @@ impl Library {
     async fn image_blobs(&self, manifest: Digest) -> Result<Vec<Blob>, Refusal> {
         let missing = |digest| Refusal::new(Code::NotFound, format!("blob {digest} is missing: upload it first"));
         let kind = parse(&self.manifest(manifest).await.ok_or_else(|| missing(manifest))?)?.kind;
-        let store = self.store().clone();
-        let contents = on_disk(move || {
-            let mut contents = BTreeSet::new();
-            with_contents(&store, vec![manifest], &mut contents);
-            Ok(contents)
-        });
-        let contents = contents.await?;
+        let contents = self.blobs_behind(vec![manifest]).await?;
         if !matches!(kind, Kind::Image | Kind::Index) || contents.len() > MAX_BLOBS {
             let text = format!("the manifest must describe a container image with at most {MAX_BLOBS} blobs");
             return Err(Refusal::new(Code::Malformed, text));

@@ -23,6 +23,8 @@
 //! | `transfers.rs` | follows how far providers have got with the files of this node's workloads |
 //! | `arriving.rs` | streams the files of an image while they are being copied |
 //! | `allowances.rs` | limits the files of borrowers |
+//! | `shares.rs` | limits the files of users |
+//! | `users.rs` | keeps users from each other's files |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
 
 mod allowances;
@@ -42,8 +44,10 @@ mod publish;
 mod registry;
 mod resumable;
 mod serve;
+mod shares;
 mod tags;
 mod transfers;
+mod users;
 mod workloads;
 
 use std::{
@@ -111,6 +115,8 @@ struct Inner {
     clock: Arc<Clock>,
     /// For partners that use HTTP.
     identity: GatewayIdentity,
+    /// The setting that limits the share of each user.
+    kept_share: u8,
     login: OnceLock<Login>,
     bundles: Box<LoadBundle>,
     blob_locks: BlobLocks,
@@ -138,6 +144,7 @@ impl Library {
         clock: Arc<Clock>,
         identity: GatewayIdentity,
         bundles: Box<LoadBundle>,
+        kept_share: u8,
     ) -> Self {
         Self(Arc::new(Inner {
             store,
@@ -145,6 +152,7 @@ impl Library {
             transport,
             clock,
             identity,
+            kept_share,
             login: OnceLock::new(),
             bundles,
             blob_locks: BlobLocks::default(),
@@ -195,6 +203,7 @@ impl Library {
                 tokio::time::sleep(CLEAN_INTERVAL).await;
                 self.remove_unused(Store::clean).await;
                 self.forget_unused().await;
+                self.forget_removed_blobs().await;
             }
         })
     }
@@ -238,7 +247,7 @@ impl Library {
         let size = store.capacity();
         let free = size.saturating_sub(store.used());
         if bytes <= free {
-            return Ok(LibraryRoom { size, available: free, later: free });
+            return Ok(LibraryRoom { size, available: free, later: free, is_share: false });
         }
         let query = |managers: &agent::Managers, _| {
             let wanted = wanted_manifests(managers).collect();
@@ -251,7 +260,7 @@ impl Library {
             with_contents(&store, wanted, &mut needed);
             let later = store.free_without(now, &needed, &digests);
             with_contents(&store, hosted, &mut needed);
-            Ok(LibraryRoom { size, available: store.free_without(now, &needed, &digests), later })
+            Ok(LibraryRoom { size, available: store.free_without(now, &needed, &digests), later, is_share: false })
         })
         .await
     }
@@ -333,9 +342,10 @@ fn wanted_manifests(managers: &agent::Managers) -> impl Iterator<Item = Digest> 
     managers.orchestrator.library_references().filter_map(|reference| reference.manifest())
 }
 
-/// Returns the manifests that a workload or an intent of this node refers to.
-fn manifests_in_use(managers: &agent::Managers) -> impl Iterator<Item = Digest> {
-    hosted_manifests(managers).chain(wanted_manifests(managers))
+/// Returns the folders that a workload or an intent of this node refers to.
+fn folders_in_use(managers: &agent::Managers) -> impl Iterator<Item = library::Folder> {
+    let hosted = managers.vfabric.provider().deployments().flat_map(Deployment::library_references);
+    hosted.chain(managers.orchestrator.library_references()).filter_map(|reference| library::Folder::of(&reference))
 }
 
 /// Returns whether a command can replace or remove a revision.

@@ -10,15 +10,16 @@ use blob_store::{
 use daemon_views::providers::partner_names;
 use futures::{Stream, StreamExt as _};
 use kernel::{Digest, Time};
-use library::{Command, Folder};
+use library::{Command, Folder, Held};
 use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, JOB_INPUT, Reference, RevisionName, Target},
+    user::UserName,
 };
 use tokio::sync::mpsc;
 use tokio_util::bytes::{Buf as _, Bytes};
 
-use super::{Library, on_disk};
+use super::{Library, on_disk, shares::beyond_share};
 
 /// Pieces of an upload that wait for the disk.
 const PIECES: usize = 16;
@@ -75,6 +76,38 @@ impl Library {
         tokio::join!(storing, sending).0.map(known)
     }
 
+    /// Does the same for a user or the owner.
+    ///
+    /// # Errors
+    /// Also if the bytes don't fit into the user's share.
+    pub async fn upload_for(
+        &self,
+        user: Option<UserName>,
+        bytes: impl Stream<Item = io::Result<Bytes>>,
+        size: Option<u64>,
+    ) -> Result<Blob, Refusal> {
+        let Some(user) = user else { return self.upload(bytes, size).await };
+        let available = self.available_in_share(user).await?;
+        if let Some(size) = size.filter(|size| *size > available) {
+            return Err(beyond_share(size, available));
+        }
+        let mut received = 0;
+        let limited = bytes.map(|piece| {
+            let piece = piece?;
+            received += piece.len() as u64;
+            if received > available { Err(io::ErrorKind::QuotaExceeded.into()) } else { Ok(piece) }
+        });
+        let stored = self.upload(limited, size).await;
+        if received > available {
+            return Err(beyond_share(received, available));
+        }
+        let blob = stored?;
+        // The user's other uploads may have taken the space meanwhile.
+        let admitted = self.admit(Held { user, digest: blob.digest, bytes: blob.size, is_complete: true }).await;
+        admitted.inspect_err(|_| self.0.store.note_replaced([&blob.digest]))?;
+        Ok(blob)
+    }
+
     /// Stores a draft whose files are blobs already.
     ///
     /// # Errors
@@ -88,11 +121,22 @@ impl Library {
     ///
     /// # Errors
     /// If a file is missing, or a name is invalid.
-    pub async fn store_folder(&self, name: &str, contents: FolderContents) -> Result<Reference, Refusal> {
-        let item = Reference::of_local_folder(name)?.item;
+    pub async fn store_folder(
+        &self,
+        user: Option<UserName>,
+        name: &str,
+        contents: FolderContents,
+    ) -> Result<Reference, Refusal> {
+        let name = name.to_owned();
+        let item = self.0.agent.read(move |managers, _| managers.library.folders().item_for(user, &name)).await;
+        let item = item.map_err(|_| Refusal::from(Code::Unavailable))??;
+        let digests = contents.files.iter().map(|file| file.digest).chain(contents.archives.iter().copied()).collect();
+        self.check_access(user, digests).await?;
         let manifest = self.store_manifest(contents).await?.first().ok_or(Code::Unavailable)?.digest;
-        self.keep_folder(Folder { item: item.clone(), manifest }, None).await;
-        Ok(Reference { item, target: Target::Manifest(manifest) })
+        let reference = Reference { item: item.clone(), target: Target::Manifest(manifest) };
+        self.give_manifest(user, &reference).await?;
+        self.keep_folder(Folder { item, manifest }, None).await;
+        Ok(reference)
     }
 
     /// Stores the input of a job, whose files are blobs already, and returns its reference. It stays for an hour, and while a job

@@ -7,27 +7,31 @@ use std::time::Duration;
 use blob_store::{StoreError, UploadId};
 use futures::{Stream, StreamExt as _};
 use kernel::Digest;
+use library::Held;
 use rear_proto::{Code, Refusal, library::Blob, user::UserName};
 use tokio::time::timeout;
 use tokio_util::bytes::Bytes;
 
-use super::{Library, on_disk};
+use super::{Library, on_disk, shares::upload_key};
 
 /// How long a silent sender may keep others from continuing its upload.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Library {
-    /// Returns how many bytes of a blob have arrived from a user; `None` if the library has the whole blob.
+    /// Returns how many bytes of a blob have arrived from a user; `None` if the user has the whole blob here.
     ///
     /// # Errors
     /// If there is no space for the rest.
     pub async fn begin_upload(&self, user: Option<UserName>, blob: Blob) -> Result<Option<u64>, Refusal> {
-        let key = key(user, blob.digest);
+        let key = upload_key(user, blob.digest);
         // Another command may be sending the same blob.
         let _lock = self.0.blob_locks.wait(key).await;
         self.check_blob(blob.digest).await;
-        if self.touch(blob.digest).is_some() {
+        if self.touch_for(user, blob.digest).await.is_some() {
             return Ok(None);
+        }
+        if let Some(user) = user {
+            self.make_room_in_share(user, blob.digest, blob.size).await?;
         }
         let received = self.unfinished_bytes(user, blob.digest).await;
         let needed = blob.size.saturating_sub(received);
@@ -43,7 +47,7 @@ impl Library {
     /// Returns the size of a user's unfinished upload of a blob, or 0.
     pub async fn unfinished_bytes(&self, user: Option<UserName>, digest: Digest) -> u64 {
         let store = self.0.store.clone();
-        on_disk(move || store.length(UploadId::named(key(user, digest)))).await.unwrap_or(0)
+        on_disk(move || store.length(UploadId::named(upload_key(user, digest)))).await.unwrap_or(0)
     }
 
     /// Stores the bytes of a blob from an offset to its end. What has arrived stays for a day if the stream breaks.
@@ -57,15 +61,20 @@ impl Library {
         mut offset: u64,
         mut pieces: impl Stream<Item = std::io::Result<Bytes>> + Unpin,
     ) -> Result<(), Refusal> {
-        let key = key(user, blob.digest);
+        let key = upload_key(user, blob.digest);
         let _lock = self.0.blob_locks.wait(key).await;
-        if self.touch(blob.digest).is_some() {
+        if self.touch_for(user, blob.digest).await.is_some() {
             return Ok(());
         }
         let id = UploadId::named(key);
         let store = self.0.store.clone();
         let now = self.0.clock.read();
         on_disk(move || store.open_upload(id, now)).await?;
+        if let Some(user) = user {
+            let received = self.unfinished_bytes(Some(user), blob.digest).await;
+            let held = Held { user, digest: blob.digest, bytes: blob.size.max(received), is_complete: false };
+            self.admit(held).await?;
+        }
 
         let interrupted = || Refusal::new(Code::Timeout, "the upload was interrupted: send the rest of it");
         while let Some(piece) = timeout(SILENCE_TIMEOUT, pieces.next()).await.map_err(|_| interrupted())? {
@@ -88,11 +97,10 @@ impl Library {
         }
         let store = self.0.store.clone();
         let now = self.0.clock.read();
-        on_disk(move || store.finish_upload(id, blob.digest, now)).await.map(drop)
+        let stored = on_disk(move || store.finish_upload(id, blob.digest, now)).await?;
+        if let Some(user) = user {
+            self.hold(user, [blob.digest], |_| stored.size).await;
+        }
+        Ok(())
     }
-}
-
-fn key(user: Option<UserName>, digest: Digest) -> Digest {
-    let user = user.map(|user| user.to_string()).unwrap_or_default();
-    Digest::of(&[digest.0.as_slice(), user.as_bytes()].concat())
 }

@@ -106,6 +106,7 @@ pub struct RoomBody {
 
 /// The response to `POST /v1/library/room`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct LibraryRoom {
     /// The most bytes that the library can hold: `library.size`, or less if its disk is too full for that.
     pub size: u64,
@@ -113,6 +114,9 @@ pub struct LibraryRoom {
     pub available: u64,
     /// The bytes that they can have once the workloads of this node's borrowers have ended.
     pub later: u64,
+    /// Whether these numbers describe the share of the caller's user, rather than the whole library.
+    #[serde(default)]
+    pub is_share: bool,
 }
 
 /// The contents of a folder, as files of the library. This is also the response to `POST /v1/library/parts`.
@@ -131,7 +135,7 @@ pub struct FolderParts {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FolderBody {
-    /// The folder's name. A folder replaces an earlier one with the same name, here and at providers.
+    /// The folder's name. A folder replaces the same user's earlier one with that name, here and at providers.
     pub name: String,
     /// Its contents, which must already have been uploaded.
     pub parts: FolderParts,
@@ -155,6 +159,9 @@ pub struct KeptFolder {
     pub digest: Digest,
     /// The partner or node that has sent it; `null` for this node's own folders.
     pub borrower: Option<String>,
+    /// The name of the lab's node that keeps it; left out if this node does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lab: Option<String>,
     /// The disk space that it takes on this machine, in bytes, including earlier versions that jobs still refer to.
     pub bytes: u64,
     /// The number of providers to which this node has sent it. They may have dropped it since.
@@ -178,12 +185,14 @@ pub struct DeleteFoldersBody {
     pub names: Vec<String>,
     /// Selects the folders of one borrower.
     pub borrower: Option<String>,
-    /// Selects all folders.
+    /// Selects all folders. For a user, this also deletes local images and unfinished uploads.
     pub all: bool,
+    /// Leaves out the folders at the lab's node.
+    pub here: bool,
 }
 
 /// The response to `POST /v1/library/folders/delete`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FoldersDeleted {
     /// The number of deleted folders.

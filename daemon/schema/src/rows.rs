@@ -58,7 +58,7 @@ rows! {
         short: Some(row.seen.flavour.id.to_string());
     Contract, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
     Eviction, |row| "id" => ("{}", row.id), short: Some(row.name.clone());
-    KeptFolder, |row| "name/digest/borrower" => ("{}/{}/{}", row.name, row.digest, row.borrower.as_deref().unwrap_or_default()),
+    KeptFolder, |row| "name/digest/borrower" => ("{}/{}/{}", row.name, row.digest, row.borrower.as_deref().or(row.lab.as_deref()).unwrap_or_default()),
         short: Some(row.name.clone());
     Federation, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
     Flavour, |row| "id" => ("{}", row.id);

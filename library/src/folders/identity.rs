@@ -7,7 +7,7 @@ use rear_proto::library::{FolderTerms, ItemName, JOB_INPUT, Reference};
 use serde::{Deserialize, Serialize};
 
 /// One version of a mounted folder.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Folder {
     pub item: ItemName,
     pub manifest: Digest,

@@ -64,14 +64,13 @@ impl Folders {
     }
 
     /// Returns the deleted folders that nothing uses any more, with their manifests. `in_use` is only read if there are any.
-    pub fn removable(&self, in_use: impl Iterator<Item = Digest>) -> Vec<(Key, Digest)> {
-        let deleted = self.kept.all.iter().filter(|(_, kept)| kept.is_deleted);
-        let mut deleted: Vec<_> = deleted.map(|(key, kept)| (*key, kept.folder.manifest)).collect();
+    pub fn removable(&self, in_use: impl Iterator<Item = Folder>) -> Vec<(Key, Digest)> {
+        let mut deleted: Vec<_> = self.kept.all.iter().filter(|(_, kept)| kept.is_deleted).collect();
         if !deleted.is_empty() {
             let in_use: BTreeSet<_> = in_use.collect();
-            deleted.retain(|(_, manifest)| !in_use.contains(manifest));
+            deleted.retain(|(_, kept)| !in_use.contains(&kept.folder));
         }
-        deleted
+        deleted.into_iter().map(|(key, kept)| (*key, kept.folder.manifest)).collect()
     }
 
     pub(super) fn keep(&mut self, cx: &mut Context<'_>, folder: Folder, mut borrower: Option<Borrower>, bytes: u64) {

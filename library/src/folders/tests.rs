@@ -86,7 +86,7 @@ fn only_its_secret_deletes_a_folder_and_the_receipt_follows_the_removal() {
         let effects = request_deletion(&mut manager, Role::Node, SECRET, 3);
         assert_eq!(receipts(&effects), None);
         let Some(&Effect::RemoveFolders(removal)) = effects.last() else { panic!("no removal: {effects:?}") };
-        assert_eq!(manager.folders().removable([folder("images").manifest].into_iter()), []);
+        assert_eq!(manager.folders().removable([folder("images")].into_iter()), []);
         let keys = manager.folders().removable(std::iter::empty()).into_iter().map(|(key, _)| key).collect();
         run(&mut manager, NOW, FolderCommand::Removed(keys));
         assert_eq!(receipts(&run(&mut manager, NOW, FolderCommand::FinishRemoval(removal))), Some(vec![OFFER]));

@@ -121,7 +121,7 @@ pub(crate) enum LibraryCommand {
     },
     /// List the mounted folders that are kept for later workloads: your own, and those of your borrowers
     Folders(TableArgs),
-    /// Delete kept folders from this machine, and your own from their providers too
+    /// Delete kept folders from this machine, and your own from your lab's node and their providers too
     Forget(folders::ForgetArgs),
 }
 
@@ -268,7 +268,10 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
         }
         LibraryCommand::Login { hub } => login(global, &client, hub).await,
         LibraryCommand::Fetch { revision, to } => fetch(global, &client, &revision, to.as_deref()).await,
-        LibraryCommand::Folders(table) => tables::show(global, &tables::KEPT_FOLDERS, &table).await,
+        LibraryCommand::Folders(table) => {
+            tables::show(global, &tables::KEPT_FOLDERS, &table).await?;
+            folders::note_absent_lab(&client).await
+        }
         LibraryCommand::Forget(args) => folders::forget(global, &client, args).await,
     }
 }

@@ -106,13 +106,17 @@ impl Store {
         let capacity = self.capacity();
         let state = self.state.lock();
         let blobs = state.blobs.iter().filter(|(digest, known)| {
-            let is_old = known.last_use.is_some_and(|last| now.since(last.min(now)) >= BLOB_GRACE);
-            let can_go = known.is_replaced || is_old || state.guests.contains(digest);
+            let can_go = known.is_replaced || is_old(known.last_use, now) || state.guests.contains(digest);
             available.contains(digest) || can_go && !keep.contains(digest)
         });
         let trees = state.trees.iter().filter(|(manifest, _)| !keep.contains(manifest));
         let freed: u64 = blobs.map(|(_, known)| known.size).chain(trees.map(|(_, tree)| tree.other_bytes)).sum();
         capacity.saturating_sub(state.used.saturating_sub(freed))
+    }
+
+    /// Returns whether a blob stays even if nothing names it, because an upload may be about to do that.
+    pub fn is_awaited(&self, digest: Digest, now: Time) -> bool {
+        self.state.lock().blobs.get(&digest).is_some_and(|known| !known.is_replaced && !is_old(known.last_use, now))
     }
 
     /// Notes that these blobs belong to no unfinished upload, so that [`Self::make_room`] may remove them once nothing names them.
@@ -161,6 +165,10 @@ impl Store {
         }
         removal.failure.map(|()| cleaned)
     }
+}
+
+fn is_old(last_use: LastUse, now: Time) -> bool {
+    last_use.is_some_and(|last| now.since(last.min(now)) >= BLOB_GRACE)
 }
 
 /// The transfers of one kind.

@@ -6,14 +6,14 @@ use agent::Managers;
 use axum::{
     body::{Body, to_bytes},
     extract::Request,
-    http::StatusCode,
+    http::{StatusCode, header},
     response::Response,
 };
 use daemon_http::problem::Problem;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use kernel::NodeId;
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     State,
@@ -24,7 +24,7 @@ use crate::{
 pub(super) const SCOPE_HEADER: &str = "tombolo-scope";
 
 /// How long a list waits for the lab's node. Users call lists when something hangs.
-pub(super) const LIST_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The largest JSON document that is read from the lab's node.
 const MAX_DOCUMENT: usize = 64 << 20;
 
@@ -94,6 +94,23 @@ impl LabNode {
     /// Sends a GET request, and returns the body of its successful response.
     pub(super) async fn get(&self, state: &State, path: &str) -> Result<Body, LabError> {
         let request = Request::get(path).body(Body::empty()).map_err(|error| self.unreachable(error))?;
+        self.call(state, request).await
+    }
+
+    /// Posts a JSON document, and reads that of the response.
+    pub(crate) async fn post<T: DeserializeOwned>(
+        &self,
+        state: &State,
+        path: &str,
+        body: &(impl Serialize + Sync),
+    ) -> Result<T, LabError> {
+        let json = serde_json::to_vec(body).map_err(|error| self.unreachable(error))?;
+        let request = Request::post(path).header(header::CONTENT_TYPE, "application/json").body(Body::from(json));
+        let request = request.map_err(|error| self.unreachable(error))?;
+        self.parse(self.call(state, request).await?).await
+    }
+
+    async fn call(&self, state: &State, request: Request) -> Result<Body, LabError> {
         let response = self.send(state, request).await?;
         if response.status() == StatusCode::OK {
             return Ok(response.into_body());

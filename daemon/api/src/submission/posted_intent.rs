@@ -45,6 +45,10 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
         labs.check(&place.domains)?;
     }
     if let Some(library) = &state.0.library {
+        let references: Vec<_> = intent.library_references().chain(intent.input()).collect();
+        for reference in references {
+            library.check_reference(state.user(), reference).await?;
+        }
         library.pin(intent, &state.0.cache).await?;
         // An image of the library may turn out to be a component, which has no disk.
         let components =

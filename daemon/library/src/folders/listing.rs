@@ -5,15 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use agent::Command;
 use blob_store::Store;
 use kernel::{Digest, Time};
-use library::{ATTEMPT_TIMEOUT, Folder, FolderCommand, Kept, Lodger};
-use rear_proto::library::ItemName;
+use library::{ATTEMPT_TIMEOUT, Folder, FolderCommand, Folders, Kept, Lodger};
+use rear_proto::{
+    library::{ItemName, JOB_INPUT},
+    user::UserName,
+};
 
 use super::{STORE_TIMEOUT, space_of};
-use crate::{Library, manifests_in_use};
+use crate::{Library, folders_in_use};
 
 /// A folder that is kept on this machine, at its providers, or both.
 #[derive(Debug, Clone)]
 pub struct FolderView {
+    /// For the owner, the name of a user's folder ends with `@USER`.
     pub name: String,
     pub item: ItemName,
     pub manifest: Digest,
@@ -48,9 +52,14 @@ pub struct Deleted {
 impl Library {
     /// Returns all folders: first this node's own, then those of its borrowers.
     pub async fn folders(&self) -> Vec<FolderView> {
+        self.folders_for(None).await
+    }
+
+    /// Returns the folders and the inputs of a user, or all folders for the owner.
+    pub async fn folders_for(&self, user: Option<UserName>) -> Vec<FolderView> {
         let query = |managers: &agent::Managers, _| {
             let folders = managers.library.folders();
-            let in_use: BTreeSet<_> = manifests_in_use(managers).collect();
+            let in_use: BTreeSet<_> = folders_in_use(managers).collect();
             (in_use, Vec::from_iter(folders.kept().cloned()), Vec::from_iter(folders.sent().cloned()))
         };
         let (in_use, kept, sent) = self.0.agent.read(query).await.unwrap_or_default();
@@ -67,9 +76,11 @@ impl Library {
             }
         }
         // A job keeps its files until it is deleted, even if their record has been replaced or dropped.
-        let query = |managers: &agent::Managers, _| {
-            let users = managers.orchestrator.library_users();
-            users.filter_map(|(name, time, used)| Some((name.to_owned(), time, Folder::of(&used)?))).collect::<Vec<_>>()
+        let query = move |managers: &agent::Managers, _| {
+            let uses =
+                managers.orchestrator.library_users().filter(|(intent, ..)| user.is_none() || intent.user == user);
+            uses.filter_map(|(intent, time, used)| Some((intent.name.clone(), time, Folder::of(&used)?)))
+                .collect::<Vec<_>>()
         };
         for (name, submitted, folder) in self.0.agent.read(query).await.unwrap_or_default() {
             if folder.is_local() || own.contains_key(&folder.identity()) {
@@ -88,11 +99,15 @@ impl Library {
         }
 
         lodged.sort_by(|one, other| one.name.cmp(&other.name));
-        let mut all: Vec<_> = own.into_values().chain(lodged).collect();
+        let all: Vec<_> = own.into_values().chain(lodged).collect();
+        let mut all: Vec<_> = self
+            .read_folders(move |folders| all.into_iter().filter_map(|view| view.shown_to(user, folders)).collect())
+            .await;
         let store = self.0.store.clone();
         let measuring = move || {
             for view in &mut all {
-                view.is_in_use = view.versions.iter().any(|manifest| in_use.contains(manifest));
+                view.is_in_use =
+                    view.versions.iter().any(|&manifest| in_use.contains(&Folder { manifest, ..view.folder() }));
                 view.bytes = space_of(&store, view.versions.clone());
             }
             all
@@ -104,6 +119,11 @@ impl Library {
     pub async fn delete_folders(&self, is_meant: impl Fn(&FolderView) -> bool) -> Deleted {
         let mut meant = self.folders().await;
         meant.retain(is_meant);
+        self.delete_listed(meant).await
+    }
+
+    /// Does the same for folders from a list.
+    pub async fn delete_listed(&self, meant: Vec<FolderView>) -> Deleted {
         self.change_folders(FolderCommand::Delete(meant.iter().map(|view| (view.folder(), view.lodger)).collect()))
             .await;
         self.remove_deleted_folders().await;
@@ -152,6 +172,19 @@ impl FolderView {
             is_deleted: false,
             copies: 0,
         }
+    }
+
+    /// Names it for a user or the owner. Returns `None` if that user may not see it.
+    fn shown_to(mut self, user: Option<UserName>, folders: &Folders) -> Option<Self> {
+        if self.lodger.is_some() {
+            return user.is_none().then_some(self);
+        }
+        if let Some(user) = user.filter(|_| self.item.as_ref() != JOB_INPUT) {
+            self.name = folders.name_for(user, &self.item)?.to_owned();
+        } else if let Some(name) = folders.full_name(&self.folder()) {
+            self.name = name;
+        }
+        Some(self)
     }
 
     fn folder(&self) -> Folder {

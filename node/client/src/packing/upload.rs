@@ -116,6 +116,13 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
         return Ok(());
     }
 
+    let (library, raise) = match (room.is_share, client.is_for_lab) {
+        (true, true) => ("your share of your lab's library", "ask the operator to raise the node's library.size"),
+        (true, false) => ("your share of the library", "ask the operator to raise the node's library.size"),
+        (false, _) => ("your node's library", "raise the node's library.size"),
+    };
+    let forget = if room.is_share { "run `tombolo library forget --all`" } else { "remove revisions" };
+
     // Some parts may be equal, or in the library already.
     let cache = digest_cache::open();
     let mut sizes = BTreeMap::new();
@@ -136,8 +143,8 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
         needed += part.size();
         ensure!(
             needed <= room.size,
-            "the files need {}, but your node's library can only hold {}: leave some out with .tomboloignore, or raise the \
-             node's library.size if its disk has the space",
+            "the files need {}, but {library} can only hold {}: leave some out with .tomboloignore, or {raise} if its \
+             disk has the space",
             size(total),
             size(room.size)
         );
@@ -150,15 +157,15 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
             return Ok(true);
         }
         let shortage = format!(
-            "the files need {}, but your node's library only has room for {} of its {}",
+            "the files need {}, but {library} only has room for {} of its {}",
             size(needed),
             size(room.available),
             size(room.size)
         );
         ensure!(
             needed <= room.later,
-            "{shortage}: delete the jobs or forget the folders that `tombolo library folders` shows, remove revisions, or \
-             raise the node's library.size"
+            "{shortage}: delete the jobs or forget the folders that `tombolo library folders` shows, {forget}, or \
+             {raise}"
         );
         if !std::mem::replace(&mut is_announced, true) {
             client.step(&format!("{shortage}: waiting for the workloads of its borrowers to end"));

@@ -1,10 +1,10 @@
-//! `tombolo library forget`: deletes the folders that this node and its providers keep.
+//! `tombolo library folders` and `forget`: the folders that this node and its providers keep.
 
 use std::path::Path;
 
 use clap::Args;
 use client::{Client, routes};
-use daemon::api::schema::{DeleteFoldersBody, FoldersDeleted, KeptFolder};
+use daemon::api::schema::{DeleteFoldersBody, FoldersDeleted, HandoverState, KeptFolder, Lab};
 use orchestrator::intent::local_folder;
 
 use crate::{
@@ -23,6 +23,18 @@ pub(crate) struct ForgetArgs {
     /// Delete all kept folders: your own, and those of your borrowers
     #[arg(long, conflicts_with_all = ["folders", "borrower"])]
     all: bool,
+    /// Don't delete your folders at your lab's node
+    #[arg(long)]
+    here: bool,
+}
+
+/// Says so if the list of folders is incomplete.
+pub(super) async fn note_absent_lab(client: &Client) -> anyhow::Result<()> {
+    let Lab { state, node, .. } = client.read(routes::lab()).await?;
+    if let Some(node) = node.filter(|_| state == HandoverState::Unreachable) {
+        client.note(&format!("cannot reach {node}, your lab's node, so your folders there are missing from this list"));
+    }
+    Ok(())
 }
 
 pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -> anyhow::Result<()> {
@@ -38,7 +50,7 @@ pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -
             Ok(_) | Err(_) => names.push(written),
         }
     }
-    let body = DeleteFoldersBody { names, borrower: args.borrower, all: args.all };
+    let body = DeleteFoldersBody { names, borrower: args.borrower, all: args.all, here: args.here };
     print_response(global, &client.post(routes::delete_folders(), &body).await?, describe)
 }
 

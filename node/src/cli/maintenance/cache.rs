@@ -54,7 +54,8 @@ async fn node_folders(global: &Global, frees: bool) -> anyhow::Result<Vec<Entry>
         return Ok(Vec::new());
     }
     let client = global.client()?;
-    let folders: Vec<KeptFolder> = client.read(routes::folders()).await?;
+    let mut folders: Vec<KeptFolder> = client.read(routes::folders()).await?;
+    folders.retain(|folder| folder.lab.is_none());
     let mut entries = Vec::new();
     for KeptFolder { name, bytes, used_at, .. } in folders.iter().filter(|folder| folder.bytes > 0) {
         // Folders are deleted by their name, which several borrowers may use.
@@ -63,7 +64,9 @@ async fn node_folders(global: &Global, frees: bool) -> anyhow::Result<Vec<Entry>
     }
     let names: Vec<_> = entries.iter().filter(|entry| !entry.in_use).map(|entry| entry.name.clone()).collect();
     if frees && !names.is_empty() {
-        client.post(routes::delete_folders(), &DeleteFoldersBody { names, ..DeleteFoldersBody::default() }).await?;
+        client
+            .post(routes::delete_folders(), &DeleteFoldersBody { names, here: true, ..DeleteFoldersBody::default() })
+            .await?;
     }
     Ok(entries)
 }

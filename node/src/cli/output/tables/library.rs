@@ -45,13 +45,14 @@ pub(crate) const KEPT_FOLDERS: Table<KeptFolder> = Table {
     columns: &[
         ("FOLDER", |folder| folder.name.cell()),
         ("BORROWER", |folder| folder.borrower.as_ref().map(|name| names::in_text(name)).cell()),
+        ("LAB", |folder| folder.lab.cell()),
         ("SIZE HERE", |folder| size(folder.bytes)),
         ("PROVIDERS", |folder| Some(folder.copies).filter(|copies| *copies > 0).cell()),
         ("LAST USED", |folder| ago(Some(clock::wall().since(folder.used_at).as_secs()))),
         ("STATE", |folder| folder_state(folder).to_owned()),
         ("USED BY", users),
     ],
-    optional: &["BORROWER", "PROVIDERS", "USED BY"],
+    optional: &["BORROWER", "LAB", "PROVIDERS", "USED BY"],
     narrowings: &[Hide("LAST USED"), Cut("BORROWER", 12), Cut("USED BY", 16)],
     ..Table::PLAIN
 };
