@@ -12,6 +12,7 @@
 //! | `image.rs` | a large image from the library |
 //! | `jobs.rs`, `hyperqueue_tasks.py` | large input and short tasks; these tasks with HyperQueue |
 //! | `folders.rs`, `rsync.rs` | large inputs and mounts; copying them with rsync |
+//! | `uplink.rs` | a mount for four providers over a laptop's slow link |
 //! | `messages.rs` | LIST_FLAVOURS |
 //! | `stories.rs` | an intent whose workload runs in another domain |
 //! | `market.rs` | contracts with one provider; intents at a busy API |
@@ -50,6 +51,7 @@ mod start;
 mod stories;
 mod table;
 mod tunnel;
+mod uplink;
 mod world;
 
 use std::path::PathBuf;
@@ -82,6 +84,8 @@ enum Part {
     Folders,
     /// A job whose provider has its packages.
     Packages,
+    /// A job for four providers over a slow link.
+    Uplink,
     Image,
     Messages,
     Stories,
@@ -122,6 +126,10 @@ async fn main() -> anyhow::Result<()> {
         println!("{}", serde_json::to_string(&distance::measure_inside(program.as_ref()).await?)?);
         return Ok(());
     }
+    if let Some(program) = std::env::var_os(uplink::INSIDE) {
+        println!("{}", serde_json::to_string(&uplink::measure_inside(program.as_ref()).await?)?);
+        return Ok(());
+    }
     let Args { parts, program, output } = Args::parse();
     let program = match program {
         Some(program) => program,
@@ -145,6 +153,7 @@ async fn main() -> anyhow::Result<()> {
             Part::Jobs => jobs::measure(&program).await?,
             Part::Folders => folders::measure(&program).await?,
             Part::Packages => folders::measure_packages(&program).await?,
+            Part::Uplink => uplink::measure(&program).await?,
             Part::LargeFolders => folders::measure_growth(&program).await?,
             Part::Image => image::measure(&program).await?,
             Part::LargeJobs => jobs::measure_growth(&program).await?,

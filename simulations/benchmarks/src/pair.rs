@@ -31,12 +31,18 @@ pub(crate) async fn with_pair<T>(
     let borrower = sandbox.join("customer", &provider, library).await?;
     let mut pair = Pair { borrower, provider, sandbox };
     let result = measure(&pair).await;
-    pair.provider.stop().await?;
-    let owner = format!("--filter=label=io.tombolo.node={}", pair.provider.id());
+    remove_containers(&mut pair.provider).await?;
+    result
+}
+
+/// Stops a provider, and removes its containers and volumes.
+pub(crate) async fn remove_containers(provider: &mut Node) -> anyhow::Result<()> {
+    provider.stop().await?;
+    let owner = format!("--filter=label=io.tombolo.node={}", provider.id());
     for (kind, listing) in [("container", "-aq"), ("volume", "-q")] {
         for id in docker(&[kind, "ls", listing, &owner]).await?.lines() {
             docker(&[kind, "rm", "--force", id]).await?;
         }
     }
-    result
+    Ok(())
 }

@@ -66,4 +66,11 @@ impl Rsync {
         fs::remove_dir_all(&self.target)?;
         Ok(took)
     }
+
+    /// Makes one of several numbered copies with compression, over a connection from this address.
+    pub(crate) async fn copy_compressed(&self, source: &Path, address: &str, number: usize) -> anyhow::Result<()> {
+        let target = format!("127.0.0.1:{}-{number}/", self.target.display());
+        let ssh = format!("{} -b {address}", self.ssh);
+        output(Command::new("rsync").args(["-az", "-e", &ssh]).arg(source).arg(target)).await.map(drop)
+    }
 }
