@@ -84,6 +84,7 @@ async fn job_or_one_task_runs_again_unless_something_has_changed() {
     assert_refused(&job(&lab, "rerun batch/4 -e KEY=s3cret").await, &["no task 4"]);
     let output = job(&lab, "rerun results/record.yaml/2 -e KEY=s3cret --name one").await;
     assert_eq!(output.code, Some(0), "{output:?}");
+    assert!(output.stderr.contains("written to results/2.one"), "{output:?}");
     assert_eq!(lab.read("results/2.one/line"), "2/3 yes s3cret nohunter2\n");
     assert_eq!(lab.read("results/record.yaml"), record);
 

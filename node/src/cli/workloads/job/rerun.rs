@@ -119,7 +119,7 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     };
 
     let (mut intent, component) = args.intent(&earlier, &name)?;
-    let outs = intent.worker_mut().map(|worker| worker.out.clone()).unwrap_or_default();
+    let outs = intent.worker().map(|worker| worker.out.clone()).unwrap_or_default();
     let values = earlier.values_for(&mut intent)?;
     let is_sweep = values.only.is_some() || intent.job().is_some_and(|(_, tasks)| tasks.count > 1);
     let variables = args.variables(&earlier.origin)?;
@@ -147,8 +147,8 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     let mut listing = sources.list(Path::new(""), if is_sweep { &outs } else { &[] }, &Console)?;
     if let Some(listing) = &mut listing {
         // With `--out .`, a new part of the program can't be told from a result.
-        let outs: Vec<_> = outs.into_iter().filter(|out| !args.force || out.path != ".").collect();
-        earlier.leave_out_results(listing, &outs, file);
+        let certain: Vec<_> = outs.iter().filter(|out| !args.force || out.path != ".").cloned().collect();
+        earlier.leave_out_results(listing, &certain, file);
     }
     let mut input = Input::repeating(listing, values, earlier.origin.stdin.is_some(), &sources, &mut intent)?;
     input.announce(&client, &name, "comparing");
@@ -165,6 +165,9 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     if differences.is_empty() {
         note(&name, "the files, packages and commit are as recorded");
     }
+    for out in intent.worker().iter().flat_map(|worker| &worker.out).filter(|out| !outs.contains(out)) {
+        note(&name, &format!("{} will be written to {}", out.path.cell(), out.shared.cell()));
+    }
     args.logins.parsed().attach(&client, &mut intent).await;
     if let Some(bytes) = component {
         client.upload(routes::modules(), bytes).await?;
@@ -178,7 +181,7 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
         return Ok(());
     }
     let all = Follow::of(Selection::all(id.to_string()));
-    let plan = Follow { prints: true, writes: true, waits: true, advice: handover::advice(&keeper), ..all };
+    let plan = Follow { prints: true, writes: true, waits: true, advice: handover::later_advice(&keeper), ..all };
     follow::run(global, plan, Interrupt::Stops).await
 }
 
@@ -264,7 +267,10 @@ impl RerunArgs {
         {
             set_image(intent, image);
         }
-        self.local.plan(intent, &[], Path::new("")).await?.apply(client, intent, Replaces::Nothing).await?;
+        // An image of this machine with the same tag must not stand in for one that a provider had.
+        if self.image.is_some() || matches!(recorded, RecordedImage::Sent(_) | RecordedImage::Unused) {
+            self.local.plan(intent, &[], Path::new("")).await?.apply(client, intent, Replaces::Nothing).await?;
+        }
         let now = program(intent);
         let digest = |image: &str| image.rsplit_once("sha256:").map(|(_, digest)| digest.to_owned());
         Ok(match recorded {

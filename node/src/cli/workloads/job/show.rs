@@ -27,6 +27,8 @@ pub(super) async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
         Err(error) if record.is_some() && has_status(&error, &[404]) => Value::Null,
         job => job?,
     };
+    // A workload without a record may have taken the name of an expired job.
+    let record = record.filter(|record| job.is_null() || job["id"] == json!(record.status.id));
 
     if global.json() {
         if let Some(record) = &record {
@@ -34,12 +36,12 @@ pub(super) async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
         }
         terminal::print_json(&job)?;
     } else {
-        client.now().learn_names().await;
         let mut lines = Vec::new();
         if job.is_null() {
             lines.push(format!("{}: the job has expired, and only its record is left", name.cell()));
         } else {
             let intent: Intent = read(&job)?;
+            client.now().learn_names_for(&intent).await;
             lines.extend(progress::details(&intent)?);
             lines.extend(checkpoints::details(&intent.name.cell(), &stored.checkpoints));
         }
