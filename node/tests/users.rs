@@ -20,7 +20,7 @@ impl<'a> User<'a> {
         Self { node, token: token.trim().to_owned() }
     }
 
-    pub async fn run(&self, args: &[&str]) -> Result<String, String> {
+    pub(crate) async fn run(&self, args: &[&str]) -> Result<String, String> {
         let done = self.node.program().env("TOMBOLO_TOKEN", &self.token).args(args).output().await.unwrap();
         let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
         if done.status.success() { Ok(text(&done.stdout)) } else { Err(text(&done.stderr)) }
@@ -30,7 +30,7 @@ impl<'a> User<'a> {
         self.run(&["submit", "--replace", page(sandbox, "app").to_str().unwrap()]).await
     }
 
-    pub async fn call(&self, method: &str, path: &str, body: Value) -> (StatusCode, Value) {
+    pub(crate) async fn call(&self, method: &str, path: &str, body: Value) -> (StatusCode, Value) {
         let method: Method = method.to_uppercase().parse().unwrap();
         let request = Client::new().request(method, format!("{}{path}", self.node.api().unwrap()));
         let response = request.bearer_auth(&self.token).json(&body).send().await.unwrap();

@@ -23,7 +23,7 @@ impl Library {
 
     /// Returns the manifest of an image that `submit` has just imported, even if another import has taken its tag since.
     pub(super) async fn replaced_import(&self, reference: &Reference) -> Option<Digest> {
-        let manifest = reference.manifest().filter(|_| reference.item.as_ref().starts_with(IMPORTED))?;
+        let manifest = reference.manifest().filter(|_| is_imported(&reference.item))?;
         self.image_blobs(manifest).await.ok().map(|_| manifest)
     }
 
@@ -40,4 +40,9 @@ impl Library {
         let blob = |digest| self.touch(digest).map(|size| Blob { digest, size }).ok_or_else(|| missing(digest));
         digests.map(blob).collect()
     }
+}
+
+/// Returns whether an item has the local images that were sent with intents.
+pub(crate) fn is_imported(item: &ItemName) -> bool {
+    item.as_ref().starts_with(IMPORTED)
 }

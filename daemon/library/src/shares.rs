@@ -19,8 +19,10 @@ use rear_proto::{
 use super::{
     Library,
     allowances::{for_one, size},
-    hosted_manifests, on_disk,
-    users::{is_imported, manifests_of},
+    hosted_manifests,
+    import::is_imported,
+    on_disk,
+    users::manifests_of,
     wanted_manifests, with_contents,
 };
 

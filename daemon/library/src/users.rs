@@ -6,14 +6,13 @@ use std::collections::BTreeSet;
 use agent::Managers;
 use kernel::Digest;
 use library::{Folder, FolderCommand, Held};
-use orchestrator::local_images::IMPORTED;
 use rear_proto::{
     Code, Refusal,
     library::{ItemName, Reference, RevisionName},
     user::UserName,
 };
 
-use super::{Library, on_disk, pin, with_contents};
+use super::{Library, import::is_imported, on_disk, pin, with_contents};
 
 impl Library {
     /// Does what [`Self::touch`] does, unless the blob isn't for this user.
@@ -141,11 +140,6 @@ impl Library {
         })
         .await
     }
-}
-
-/// Returns whether an item has the local images that were sent with intents.
-pub(crate) fn is_imported(item: &ItemName) -> bool {
-    item.as_ref().starts_with(IMPORTED)
 }
 
 /// Returns the manifests that a user's intents name.

@@ -295,6 +295,8 @@ impl Parts {
     async fn bring_blob(&self, revision: &Revision<'_>, blob: Blob) -> Result<(), Refusal> {
         self.library.check_blob(blob.digest).await;
         match &revision.borrower {
+            // The workload keeps the blob. Touching it would also keep it for an hour after that has been deleted.
+            None if self.library.store().size(blob.digest).is_some() => Ok(()),
             None => self.library.bring(&revision.item, blob).await,
             Some(borrower) => self.receive(borrower, &revision.item, blob).await,
         }
