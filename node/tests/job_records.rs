@@ -84,8 +84,8 @@ async fn job_or_one_task_runs_again_unless_something_has_changed() {
     assert_refused(&job(&lab, "rerun batch/4 -e KEY=s3cret").await, &["no task 4"]);
     let output = job(&lab, "rerun results/record.yaml/2 -e KEY=s3cret --name one").await;
     assert_eq!(output.code, Some(0), "{output:?}");
-    assert!(output.stderr.contains("written to results/2.one"), "{output:?}");
-    assert_eq!(lab.read("results/2.one/line"), "2/3 yes s3cret nohunter2\n");
+    assert!(output.stderr.contains("written to results/reruns/2.one"), "{output:?}");
+    assert_eq!(lab.read("results/reruns/2.one/line"), "2/3 yes s3cret nohunter2\n");
     assert_eq!(lab.read("results/record.yaml"), record);
 
     lab.write("data/on", "hunter3");
@@ -130,4 +130,20 @@ async fn record_from_somebody_else_stays_in_the_project_and_checks_the_image() {
 
     finish(lab.program(&["delete", "--wait", "batch"])).await;
     assert_refused(&job(&lab, "rerun batch").await, &["no record"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn job_that_waited_for_another_gets_its_results_again() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let output = finish(lab.run("--out made.txt", "echo prepared >made.txt")).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    let earlier = status(&lab, "batch").await["id"].take();
+    let output = finish(lab.run("--after batch", "cat made.txt")).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+
+    lab.write("shown.json", &job(&lab, "show --json batch").await.stdout);
+    let output = job(&lab, "rerun shown.json").await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "prepared\n"), "{output:?}");
+    finish(lab.program(&["delete", "--wait", earlier.as_str().unwrap()])).await;
+    assert_refused(&job(&lab, "rerun shown.json --force").await, &["--in . --force"]);
 }

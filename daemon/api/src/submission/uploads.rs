@@ -16,7 +16,6 @@ use crate::{
     callers::ownership,
     schema::{self, SubmitBody, Uploaded},
     tables::resolve,
-    workloads::jobs::records,
 };
 
 /// Stores an uploaded component.
@@ -79,8 +78,10 @@ pub(crate) async fn update(
         || state.0.agent.read(move |managers, _| Some(managers.orchestrator.definition(&id)?.job()?.0.clone()));
     let earlier_job = read_job().await?;
     super::update(&state, id, intent, query.delete_data).await?;
-    if read_job().await? != earlier_job {
-        records::remove(&state, id).await;
+    if read_job().await? != earlier_job
+        && let Some(surroundings) = &state.0.surroundings
+    {
+        surroundings.jobs.remove_record(id).await;
     }
     Ok(axum::Json(schema::Created { id, name, notes }))
 }

@@ -22,6 +22,9 @@ use crate::{
     },
 };
 
+/// The folder among the results of a sweep for those of single tasks that have run again.
+pub(super) const RERUNS: &str = "reruns";
+
 /// What is copied to a job's working folder.
 pub struct Sources {
     /// Each is `SOURCE[:PATH]`.
@@ -122,7 +125,7 @@ fn earlier_tasks(out: &[Out]) -> BTreeSet<PathBuf> {
     for folder in own.filter_map(|out| Path::new(&out.path).canonicalize().ok()) {
         let Some(last) = claim::last_listed(&folder) else { continue };
         let tasks = numbers(&folder).filter(|task| *task <= last).map(|task| task.to_string());
-        paths.extend(tasks.chain([FAILED, TABLE, RECORD].map(str::to_owned)).map(|name| folder.join(name)));
+        paths.extend(tasks.chain([FAILED, TABLE, RECORD, RERUNS].map(str::to_owned)).map(|name| folder.join(name)));
     }
     paths
 }

@@ -20,7 +20,11 @@ use rear_proto::{library::Reference, tasks::MAX_TASKS};
 use serde_json::json;
 use worker::values::Values;
 
-use super::{Selection, input::Sources, record};
+use super::{
+    Selection,
+    input::{RERUNS, Sources},
+    record,
+};
 use crate::packing::listing::Listing;
 
 /// A recorded job, or one of its tasks.
@@ -48,9 +52,14 @@ pub enum RecordedImage<'a> {
     Unused,
 }
 
-/// Reads a file with a record.
+/// Reads a file with a record, or with the output of `job show --json`.
 pub fn read_file(path: &Path) -> anyhow::Result<JobRecord> {
     let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    if let Ok(shown) = serde_json::from_str::<serde_json::Value>(&text)
+        && let Ok(record) = crate::read(&shown["record"])
+    {
+        return Ok(record);
+    }
     // The default limits are too low for the files of a large input. A text without aliases has fewer values than bytes.
     let options = serde_saphyr::options! {
         with_snippet: false,
@@ -217,18 +226,16 @@ impl Repetition {
         for run in self.runs.iter().filter(|run| inputs.iter().all(|input| input.version != run.input)) {
             lines.push(format!("the record doesn't say which files tasks {} had", run.tasks));
         }
-        for earlier in &self.record.status.after {
-            lines.push(format!("the results of the job {earlier} were part of the input, but aren't in the record"));
-        }
         lines
     }
 }
 
-/// Has the results of one task written beside its earlier ones, as in `results/17.NAME`.
+/// Has the results of one task written to `results/reruns/17.NAME`, where `results/*/FILE` doesn't count the task twice.
 fn put_beside_task(worker: &mut Worker, task: u32, name: &str) {
     let destinations = Destinations::new(worker.out.clone(), true);
     // The literal name of a file can't have a folder of its own.
     for out in worker.out.iter_mut().filter(|out| out.kind != OutKind::File) {
-        out.shared = Some(destinations.folder_of(out).join(format!("{task}.{name}")).display().to_string());
+        out.shared =
+            Some(destinations.folder_of(out).join(RERUNS).join(format!("{task}.{name}")).display().to_string());
     }
 }

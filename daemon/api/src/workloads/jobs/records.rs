@@ -53,7 +53,7 @@ pub(crate) async fn remove(state: &State, id: IntentId) {
 }
 
 fn absent(name: &str) -> Problem {
-    Problem::not_found(format!("there is no record of a job '{name}'"))
+    Problem::not_found(format!("there is no record of a job '{name}'; --rm and `tombolo delete` remove a job's record"))
 }
 
 pub(super) fn inaccessible(error: io::Error) -> Refusal {

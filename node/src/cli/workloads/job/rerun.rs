@@ -13,6 +13,7 @@ use client::{
     handover::Keeper,
     jobs::{
         Selection,
+        after::EarlierJobs,
         follow::Follow,
         input::Sources,
         packing::Input,
@@ -119,6 +120,10 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     };
 
     let (mut intent, component) = args.intent(&earlier, &name)?;
+    let awaited = args.awaited_jobs(&own, &earlier).await?;
+    if let Some(worker) = intent.worker_mut() {
+        worker.after.clone_from(&awaited.named);
+    }
     let outs = intent.worker().map(|worker| worker.out.clone()).unwrap_or_default();
     let values = earlier.values_for(&mut intent)?;
     let is_sweep = values.only.is_some() || intent.job().is_some_and(|(_, tasks)| tasks.count > 1);
@@ -137,6 +142,7 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     run::check(&intent)?;
 
     let keeper = if args.here { Keeper::Here } else { Keeper::choose(&own, &intent).await? };
+    let keeper = awaited.keeper(keeper)?;
     let client = keeper.client(&own);
     if let Some(packages) = args.packages(&earlier.origin, &intent, &sources)? {
         let environment = packages.prepare(&client, &intent, |text| note(&name, text)).await?;
@@ -159,7 +165,8 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     differences.iter().for_each(|line| note(&name, &line.cell()));
     ensure!(
         differences.is_empty() || args.force,
-        "found {} from the record, so nothing was run: restore what the job had, or pass --force to run it anyway",
+        "found {} from the record, so nothing was run: restore what the job had, in its project's folder, or pass \
+         --force to run it anyway",
         count(differences.len(), "difference")
     );
     if differences.is_empty() {
@@ -203,6 +210,18 @@ impl RerunArgs {
             check_in_project(Path::new(&unescaped(path)), "--image")?;
         }
         Ok((intent, component))
+    }
+
+    /// Finds the jobs whose results the recorded one got with `--after`. If they are gone, the user can send those results herself.
+    async fn awaited_jobs(&self, client: &Client, earlier: &Repetition) -> anyhow::Result<EarlierJobs> {
+        let ids: Vec<_> = earlier.record.status.after.iter().map(ToString::to_string).collect();
+        match EarlierJobs::find(client, &ids).await {
+            Err(_) if self.force && !self.sources.paths.is_empty() => Ok(EarlierJobs::default()),
+            found => found.context(
+                "cannot find a job whose results this one got with --after; if this folder has those results, pass `--in . \
+                 --force`",
+            ),
+        }
     }
 
     /// Returns the variables. The user must name each one, since a record could otherwise ask for any secret in her shell.
