@@ -22,6 +22,7 @@ use orchestrator::{
 use rear_proto::{
     Refusal,
     library::{Blob, Reference},
+    user::UserName,
 };
 use tokio::{sync::oneshot, time::sleep};
 use tokio_util::bytes::Bytes;
@@ -38,20 +39,26 @@ impl Jobs {
     /// Makes the new input of a job, and reports it to the agent.
     pub(crate) async fn gather(self, intent: IntentId, original: Option<String>, jobs: Vec<IntentId>) {
         let _turn = self.0.gathering.acquire().await;
-        let result = self.add_results(original.as_deref(), &jobs).await.map_err(|error| format!("{error:#}"));
+        let result = self.add_results(intent, original.as_deref(), &jobs).await.map_err(|error| format!("{error:#}"));
         report(&self.0.parts.agent, intent, ExecutorReport::Gathered { original, result }).await;
     }
 
-    async fn add_results(&self, original: Option<&str>, jobs: &[IntentId]) -> anyhow::Result<Gathered> {
+    async fn add_results(
+        &self,
+        intent: IntentId,
+        original: Option<&str>,
+        jobs: &[IntentId],
+    ) -> anyhow::Result<Gathered> {
         let library = self.0.parts.library.as_ref().context("this node has no library")?;
+        let user = self.0.parts.agent.read(move |managers, _| managers.orchestrator.definition(&intent)?.user).await?;
         let mut files = BTreeMap::new();
         let mut replaced = Replaced::default();
         let mut size = 0;
         for (number, job) in jobs.iter().enumerate().rev() {
-            let (results, paths) = self.store_results(library, *job).await?;
+            let (results, paths) = self.store_results(library, user, *job).await?;
             files.insert(
                 format!("after-{number:02}{ARCHIVE_ENDING}"),
-                without(library, results.digest, &replaced).await?,
+                without(library, user, results.digest, &replaced).await?,
             );
             replaced.extend(paths);
             size += results.size;
@@ -61,7 +68,7 @@ impl Jobs {
             let own = library.input_files(&original).await.map_err(refused)?;
             for (name, mut digest) in own {
                 if name.ends_with(ARCHIVE_ENDING) || name.ends_with(Worker::SCATTERED) {
-                    digest = without(library, digest, &replaced).await?;
+                    digest = without(library, user, digest, &replaced).await?;
                 }
                 files.entry(name).or_insert(digest);
             }
@@ -72,7 +79,12 @@ impl Jobs {
     }
 
     /// Stores the results of a job that has succeeded as an archive in the library.
-    async fn store_results(&self, library: &Library, job: IntentId) -> anyhow::Result<(Blob, Replaced)> {
+    async fn store_results(
+        &self,
+        library: &Library,
+        user: Option<UserName>,
+        job: IntentId,
+    ) -> anyhow::Result<(Blob, Replaced)> {
         // The check also waits until all results are stored.
         let missing = loop {
             match self.check(job, None).await? {
@@ -93,12 +105,17 @@ impl Jobs {
             let _ = sender.send(written.map_err(|error| io::Error::other(format!("{error:#}")))?);
             Ok(())
         });
-        Ok((upload(library, pieces).await?, replaced.await?))
+        Ok((upload(library, user, pieces).await?, replaced.await?))
     }
 }
 
 /// Returns an archive without its replaced entries, which is the same archive if it has none.
-async fn without(library: &Library, digest: Digest, replaced: &Replaced) -> anyhow::Result<Digest> {
+async fn without(
+    library: &Library,
+    user: Option<UserName>,
+    digest: Digest,
+    replaced: &Replaced,
+) -> anyhow::Result<Digest> {
     let mut entries = scattered::read(library, digest, worker::archive::entries).await?;
     let count = entries.len();
     entries.retain(|(name, _)| !archive::inside(name).is_some_and(|name| replaced.contains(&name)));
@@ -114,11 +131,16 @@ async fn without(library: &Library, digest: Digest, replaced: &Replaced) -> anyh
         }
         archive::write_end(&mut output)
     });
-    Ok(upload(library, pieces).await?.digest)
+    Ok(upload(library, user, pieces).await?.digest)
 }
 
-async fn upload(library: &Library, pieces: BoxStream<'static, io::Result<Vec<u8>>>) -> anyhow::Result<Blob> {
-    library.upload(pieces.map_ok(Bytes::from), None).await.map_err(refused)
+/// Stores an archive in the library, where it counts towards the user's share.
+async fn upload(
+    library: &Library,
+    user: Option<UserName>,
+    pieces: BoxStream<'static, io::Result<Vec<u8>>>,
+) -> anyhow::Result<Blob> {
+    library.upload_for(user, pieces.map_ok(Bytes::from), None).await.map_err(refused)
 }
 
 fn refused(refusal: Refusal) -> anyhow::Error {
