@@ -143,7 +143,7 @@ pub fn init<'a>(
                 let mark = joined.credentials.certificate.claimed().and_then(|certificate| certificate.temporary);
                 temporary = mark.map(|member| TemporaryMembership { user: member.user });
                 if joined.has_user {
-                    config.lab.hand_over_jobs = true;
+                    config.lab.hand_over_jobs = Some(true);
                     data.replace(&data.config(), config.to_text().as_bytes())?;
                 }
                 (genesis::joined(&token, signer.id(), &joined, clock::wall())?, token.domain, false)
@@ -155,7 +155,7 @@ pub fn init<'a>(
         let has_usual_port = listening::choose_usual_port(&data.listened());
         data.commit_key()?;
         let offered = config.offer.iter().map(|offer| offer.base).reduce(|sum, base| sum.saturating_add(&base));
-        let hands_over_jobs = config.lab.hand_over_jobs;
+        let hands_over_jobs = config.lab.hand_over_jobs == Some(true);
         Ok(CreatedNode { id: signer.id(), domain: name, founded, has_usual_port, offered, temporary, hands_over_jobs })
     })
 }

@@ -592,7 +592,10 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Ui(args) => ui::ui(&global, &args).await,
         Command::Intent(IntentCommand::New) => Ok(std::io::stdout().lock().write_all(EXAMPLE.as_bytes())?),
         Command::Intents(args) => intents::intents(&global, args).await,
-        Command::Ps { disk: false, table } => tables::show(&global, &tables::PS, &table).await,
+        Command::Ps { disk: false, table } => {
+            job::handover::warn_of_absence(&global).await?;
+            tables::show(&global, &tables::PS, &table).await
+        }
         Command::Ps { disk: true, table } => tables::show(&global, &tables::DISK, &table).await,
         Command::Debug(args) => debug::debug(&global, &args).await,
         Command::Doctor(args) => doctor::doctor(&global, &args).await,

@@ -24,6 +24,21 @@ async fn start_job(sandbox: &Sandbox, laptop: &Node, options: &[&str]) -> (Value
     (laptop.get(&format!("/v1/intents/{}", name.trim())).await.unwrap(), notes)
 }
 
+fn page_document() -> Value {
+    let workload = json!({
+        "name": "web",
+        "wasm": "example:hello",
+        "resources": { "cpu": "500m", "memory": "64Mi" },
+        "ports": [{ "name": "http", "port": 80 }],
+    });
+    json!({
+        "apiVersion": "tombolo/v1",
+        "kind": "Intent",
+        "metadata": { "name": "page" },
+        "spec": { "workloads": [workload] },
+    })
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_member_with_a_user_hands_over_and_is_told_so() {
     let sandbox = support::sandbox();
@@ -60,6 +75,10 @@ async fn jobs_go_to_the_lab_unless_they_need_the_laptop() {
     let (second, _) = start_job(&sandbox, &laptop, &["--here"]).await;
     assert_eq!(second["name"], "batch-2");
     assert!(second["lab"].is_null());
+    assert_eq!(second["user"], first["user"]);
+    for name in ["batch-1@ana", "batch-2@ana"] {
+        laptop.expect(&["job", "wait", name]).await.unwrap();
+    }
 
     let words = sandbox.path().join("words.txt");
     fs::write(&words, "model\n").unwrap();
@@ -68,14 +87,34 @@ async fn jobs_go_to_the_lab_unless_they_need_the_laptop() {
     assert!(third["lab"].is_null());
     assert!(notes.contains("lacks your model"), "{notes}");
 
-    let spec = "  workloads: [{ name: sweep, wasm: ./batch.wasm, tasks: 2, resources: { cpu: 1, memory: 64Mi } }]\n";
+    let spec = "  workloads: [{ name: sweep, wasm: ./batch.wasm, tasks: { count: 2 }, resources: { cpu: 1, memory: 64Mi } }]\n";
     let sweep = submit(&laptop, &intent(&sandbox, "sweep", spec)).await;
     laptop.expect(&["job", "wait", "sweep"]).await.unwrap();
     assert_eq!(lab.get(&format!("/v1/intents/{sweep}")).await.unwrap()["user"], "ana");
     assert_eq!(rows(&lab.get("/v1/intents").await.unwrap()).len(), 2);
+}
 
-    let refusal = laptop.expect(&["job", "hand-over", "off"]).await.unwrap_err().to_string();
-    assert!(refusal.contains("tombolo delete batch-1 sweep"), "{refusal}");
+#[tokio::test(flavor = "multi_thread")]
+async fn turning_it_off_on_either_side_only_affects_new_jobs() {
+    let sandbox = support::sandbox();
+    let mut lab = lab(&sandbox, "").await;
+    let mut laptop = laptop_of_ana(&sandbox, &lab, "ready").await;
+    start_job(&sandbox, &laptop, &["--name", "early"]).await;
+
+    lab.stop().await.unwrap();
+    lab.configure("[lab]\naccept-jobs = false\n").unwrap();
+    lab.start().await.unwrap();
+    laptop.until("/v1/lab", |lab| lab["state"] == "refused").await.unwrap();
+    laptop.expect(&["job", "attach", "early"]).await.unwrap();
+    assert!(start_job(&sandbox, &laptop, &[]).await.0["lab"].is_null());
+    let posted = laptop.client().unwrap().post("/lab/v1/intents", &json!({ "intent": page_document() })).await;
+    assert!(format!("{:#}", posted.unwrap_err()).contains("accepts no new jobs"));
+
+    laptop.stop().await.unwrap();
+    laptop.configure("[lab]\nhand-over-jobs = false\n").unwrap();
+    laptop.start().await.unwrap();
+    assert_eq!(laptop.get("/v1/lab").await.unwrap()["state"], "off");
+    laptop.expect(&["job", "attach", "early"]).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,22 +142,27 @@ async fn a_command_waits_for_the_lab_and_new_jobs_stay_meanwhile() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_lab_still_names_a_provider_that_has_left() {
+    let sandbox = support::sandbox();
+    let mut lab = sandbox.create_domain("lab", "test", "").await.unwrap();
+    let settings = format!("name = \"allocation\"\n{}", support::offer("2", "2Gi", 8));
+    let mut provider = sandbox.join("allocation", &lab, &settings).await.unwrap();
+    let laptop = laptop_of_ana(&sandbox, &lab, "ready").await;
+    start_job(&sandbox, &laptop, &["--name", "sweep"]).await;
+    laptop.expect(&["job", "wait", "sweep"]).await.unwrap();
+
+    provider.stop().await.unwrap();
+    lab.stop().await.unwrap();
+    lab.start().await.unwrap();
+    assert_eq!(lab.get("/v1/domain/names").await.unwrap()[provider.id()], "allocation");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_port_only_opens_at_the_member_and_keeps_its_number() {
     let sandbox = support::sandbox();
     let lab = lab(&sandbox, "").await;
     let mut laptop = laptop_of_ana(&sandbox, &lab, "ready").await;
-    let workload = json!({
-        "name": "web",
-        "wasm": "example:hello",
-        "resources": { "cpu": "500m", "memory": "64Mi" },
-        "ports": [{ "name": "http", "port": 80 }],
-    });
-    let document = json!({
-        "apiVersion": "tombolo/v1",
-        "kind": "Intent",
-        "metadata": { "name": "page" },
-        "spec": { "workloads": [workload] },
-    });
+    let document = page_document();
     let created = laptop.client().unwrap().post("/lab/v1/intents", &json!({ "intent": document })).await.unwrap();
     let id = text(&created, "id");
     assert_eq!(running(&lab, id).await["addresses"][0]["url"], "tcp://member");

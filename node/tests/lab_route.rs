@@ -110,14 +110,13 @@ async fn temporary_members_and_those_without_a_user_have_no_route() {
     let server = member(&sandbox, &lab, "server", &[]).await;
     assert_eq!(server.get("/v1/lab").await.unwrap()["state"], "none");
     let temporary = member(&sandbox, &lab, "temporary", &["--temporary", "--user", "ana"]).await;
-    temporary.until("/v1/lab", |lab| lab["state"] == "refused").await.unwrap();
+    assert_eq!(temporary.get("/v1/lab").await.unwrap()["state"], "none");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lab_can_refuse_its_members_jobs() {
     let sandbox = support::sandbox();
     let lab = lab(&sandbox, "[lab]\naccept-jobs = false\n").await;
-    User::new(&lab, "ana").await.submit(&sandbox).await.unwrap();
     let laptop = laptop_of_ana(&sandbox, &lab, "refused").await;
     running(&laptop, &support::submit(&laptop, &page(&sandbox, "local")).await).await;
     assert_eq!(names(&laptop).await, ["local"]);

@@ -61,7 +61,10 @@ pub(super) async fn create(
             make_unique(&mut intent, &Vec::from_iter(taken));
         }
         let namesakes = own().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
-        let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id);
+        let at_lab = state.0.lab_intents.borrow();
+        let at_lab =
+            at_lab.iter().rfind(|other| other.name == intent.name && other.phase != crate::schema::Phase::Deleted);
+        let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id).or(at_lab.map(|other| other.id));
         notes.extend(
             earlier.map(|id| {
                 format!("this name now refers to the new job; to refer to the earlier one, use its id, {id}")

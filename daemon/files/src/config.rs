@@ -167,17 +167,18 @@ kernel::settings! {
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Lab {
-        /// Whether this member hands its jobs and shells to the node that invited it. That node's operator can read
-        /// their files.
-        pub hand_over_jobs: bool,
-        /// Whether this node looks after the jobs of the members that it has invited for a user.
+        /// Whether this member hands its new jobs and shells to the node that invited it, whose operator can read their
+        /// files. With `false`, earlier jobs there remain in its lists. If this isn't set, it never asks that node for jobs.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub hand_over_jobs: Option<bool>,
+        /// Whether this node accepts new jobs from the members that it has invited for a user.
         pub accept_jobs: bool,
     }
 }
 
 impl Default for Lab {
     fn default() -> Self {
-        Self { hand_over_jobs: false, accept_jobs: true }
+        Self { hand_over_jobs: None, accept_jobs: true }
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) fn check_owner(state: &State, owner: Option<UserName>) -> Result<(), 
 
 /// Makes a posted intent the caller's, and refuses the fields that would connect it to the workloads of others.
 pub(crate) fn claim(state: &State, intent: &mut Intent) -> Result<(), Problem> {
+    crate::lab::serving::check_acceptance(state)?;
     intent.user = state.user();
     intent.forwards_ports = state.is_from_member();
     if intent.within.is_some() || intent.run.is_some() {

@@ -53,11 +53,6 @@ impl From<LabError> for Problem {
     }
 }
 
-/// Only this node's owner acts as its user at the lab. The users of its tokens keep their jobs here.
-pub(super) fn hands_over_jobs(state: &State) -> bool {
-    state.0.lab.hand_over_jobs && state.user().is_none()
-}
-
 impl LabNode {
     /// Returns this node's lab, whether or not it is meant to look after jobs.
     pub(super) fn of(managers: &Managers) -> Option<Self> {
@@ -66,9 +61,9 @@ impl LabNode {
         Some(Self { id, name })
     }
 
-    /// Returns the node that looks after the caller's jobs.
+    /// Returns the node that may have jobs of the caller, even if it gets no new ones.
     pub(crate) async fn in_use(state: &State) -> Option<Self> {
-        if !hands_over_jobs(state) {
+        if state.0.lab.hand_over_jobs.is_none() || state.user().is_some() {
             return None;
         }
         state.0.agent.read(|managers, _| Self::of(managers)).await.ok()?
@@ -76,6 +71,12 @@ impl LabNode {
 
     /// Sends a request, and returns the response as soon as its head has arrived.
     pub(crate) async fn send(&self, state: &State, request: Request) -> Result<Response, LabError> {
+        let own = state.0.id;
+        let is_removed = state.0.agent.read(move |managers, _| managers.federation.own_domain().is_revoked(&own)).await;
+        if is_removed.unwrap_or_default() {
+            let text = "this node was removed from its domain: ask your lab's operator for the results of your jobs";
+            return Err(LabError::Refused(text.to_owned()));
+        }
         let surroundings = state.0.surroundings.as_ref().ok_or_else(|| self.unreachable("this node has no network"))?;
         let stream = surroundings.net.open_api(self.id).await.map_err(|error| match error {
             transport::OpenError::Incompatible { other, .. } => {
@@ -131,6 +132,9 @@ impl LabNode {
 
     pub(super) fn unreachable(&self, cause: impl Display) -> LabError {
         tracing::debug!(%cause, "a call to the lab's node has failed");
-        LabError::Unreachable(format!("cannot reach {}, your lab's node: check your network, and try again", self.name))
+        LabError::Unreachable(format!(
+            "cannot reach {}, your lab's node: check your network, and that it is running",
+            self.name
+        ))
     }
 }

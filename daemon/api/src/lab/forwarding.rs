@@ -9,6 +9,7 @@ use axum::{
 };
 use daemon_http::problem::Problem;
 use hyper_util::rt::TokioIo;
+use orchestrator::intent::split_name;
 
 use super::{
     calling::{LabNode, SCOPE_HEADER},
@@ -88,7 +89,7 @@ async fn is_at_lab(state: &State, wanted: &str) -> Result<bool, Problem> {
         // A text that matches several intents here gets its error from this node.
         return Ok(!own.views().any(|view| view.id.to_string().starts_with(wanted.trim())));
     };
-    if here.name != wanted.trim() || !here.phase.has_ended() {
+    if here.name != split_name(wanted.trim()).0 || !here.phase.has_ended() {
         return Ok(false);
     }
     // An ended intent leaves its name to a later one.

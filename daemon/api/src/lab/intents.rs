@@ -11,13 +11,13 @@ use tokio::{
 };
 
 use super::{
-    calling::{LIST_TIMEOUT, LabError, LabNode, hands_over_jobs},
-    ports,
+    calling::{LIST_TIMEOUT, LabError, LabNode},
+    ports, serving,
 };
 use crate::{
     State,
     answer::Answer,
-    schema::{Condition, HandoverState, Intent, Lab, RunningWorkload},
+    schema::{Condition, HandoverState, Intent, Lab, Phase, RunningWorkload},
     supernode::is_supernode,
 };
 
@@ -34,8 +34,6 @@ pub(crate) type LabIntents = watch::Sender<Vec<Intent>>;
 /// Adapts an intent of the lab's node to the member that shows it.
 pub(super) async fn localise(state: &State, lab: &LabNode, intent: &mut Intent) {
     intent.lab = Some(lab.name.clone());
-    // The member's owner refers to her intents without a user.
-    intent.user = None;
     ports::localise(state, lab, intent).await;
 }
 
@@ -85,7 +83,7 @@ async fn refresh(state: &State, lab: &LabNode) -> Result<(), LabError> {
 
 /// Keeps the copy current.
 pub(crate) async fn follow(state: State) {
-    if !state.0.lab.hand_over_jobs {
+    if state.0.lab.hand_over_jobs.is_none() {
         return;
     }
     loop {
@@ -129,11 +127,17 @@ pub(crate) async fn running(state: &State) -> Vec<RunningWorkload> {
 
 /// `GET /v1/lab`.
 pub(crate) async fn status(state: State) -> Answer<Lab> {
+    serving::check_acceptance(&state)?;
     let (lab, has_members) = state.0.agent.read(|managers, _| (LabNode::of(managers), has_members(managers))).await?;
-    let (lab_state, reason) = match &lab {
-        None => (HandoverState::NoLab, None),
-        Some(_) if !hands_over_jobs(&state) => (HandoverState::Off, None),
-        Some(lab) => match refresh(&state, lab).await {
+    let (lab_state, reason) = match LabNode::in_use(&state).await {
+        None if lab.is_none() => (HandoverState::NoLab, None),
+        None => (HandoverState::Off, None),
+        Some(lab) if state.0.lab.hand_over_jobs == Some(false) => {
+            let has_jobs = current(&state).await.iter().any(|intent| intent.phase != Phase::Deleted);
+            let misses_jobs = has_jobs && state.0.is_lab_away.load(Ordering::Relaxed);
+            (HandoverState::Off, misses_jobs.then(|| format!("cannot reach {}, your lab's node", lab.name)))
+        }
+        Some(lab) => match ask_for_acceptance(&state, &lab).await {
             Ok(()) => (HandoverState::Ready, None),
             Err(LabError::Unreachable(reason)) => (HandoverState::Unreachable, Some(reason)),
             Err(LabError::Refused(reason)) => (HandoverState::Refused, Some(reason)),
@@ -142,6 +146,13 @@ pub(crate) async fn status(state: State) -> Answer<Lab> {
     let is_of_system = state.0.surroundings.as_ref().is_some_and(|around| around.data == Path::new(system::DATA));
     let is_server = has_members || is_of_system || state.user().is_some();
     Ok(axum::Json(Lab { node: lab.map(|lab| lab.name), state: lab_state, reason, is_server }))
+}
+
+/// Fails unless the lab's node takes new jobs now.
+async fn ask_for_acceptance(state: &State, lab: &LabNode) -> Result<(), LabError> {
+    let (listed, asked) = tokio::join!(refresh(state, lab), timeout(LIST_TIMEOUT, lab.get(state, "/v1/lab")));
+    listed?;
+    asked.map_err(|elapsed| lab.unreachable(elapsed))?.map(drop)
 }
 
 fn has_members(managers: &Managers) -> bool {

@@ -14,6 +14,7 @@ use hyper_util::{
     service::TowerToHyperService,
 };
 use kernel::NodeId;
+use rear_proto::user::UserName;
 use transport::Tunnel;
 
 use super::calling::SCOPE_HEADER;
@@ -23,7 +24,7 @@ use crate::{State, callers::caller::Caller, schema::Scope};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const TURNED_OFF: &str =
-    "your lab's node doesn't look after its members' jobs: ask its operator to set `accept-jobs = true` under `[lab]`";
+    "your lab's node accepts no new jobs: ask its operator to set `accept-jobs = true` under `[lab]`";
 const NOT_INVITED: &str = "your lab's node only looks after the jobs of current members that it has invited for a \
                            user: ask its operator for an invitation from `tombolo domain invite --user NAME`";
 
@@ -36,6 +37,19 @@ pub(crate) async fn serve(state: State, router: Router) {
     }
 }
 
+/// Refuses a member's submission if this node accepts no new jobs.
+pub(crate) fn check_acceptance(state: &State) -> Result<(), Problem> {
+    if state.is_from_member() && !state.0.lab.accept_jobs {
+        return Err(Problem::lab_refuses(TURNED_OFF.to_owned()));
+    }
+    Ok(())
+}
+
+/// A user must still be able to fetch and delete the jobs that this node has accepted earlier.
+async fn has_intents(state: &State, user: UserName) -> bool {
+    state.0.reader.intents().await.is_ok_and(|intents| intents.views().any(|view| view.user == Some(user)))
+}
+
 async fn serve_stream(state: State, router: Router, node: NodeId, stream: Tunnel) {
     let Ok(Ok(stream)) = tokio::time::timeout(REQUEST_TIMEOUT, super::stream::accept(stream)).await else { return };
     // A node that is stopping resets the stream, so that the member tries again.
@@ -43,7 +57,7 @@ async fn serve_stream(state: State, router: Router, node: NodeId, stream: Tunnel
         return;
     };
     let admitted = match user {
-        Some(user) if state.0.lab.accept_jobs => Ok(Caller::of_member(node, user)),
+        Some(user) if state.0.lab.accept_jobs || has_intents(&state, user).await => Ok(Caller::of_member(node, user)),
         Some(_) => Err(TURNED_OFF),
         None => Err(NOT_INVITED),
     };

@@ -214,6 +214,7 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
     if let (Ok(id), None) = (text.parse(), state.user()) {
         return Ok(id);
     }
+    let text = without_node_user(state, text).await?;
     let all = state.0.reader.intents().await?;
     let name = full_name(state, &all, text)?;
     let shown = |view: &IntentView| match view.full_name() {
@@ -254,6 +255,13 @@ fn full_name(state: &State, all: &Intents, text: &str) -> Result<String, Problem
         return Err(Problem::malformed(format!("several users have a workload '{text}': use {listed}")));
     }
     Ok(names.into_iter().next().unwrap_or(own))
+}
+
+/// Turns `NAME@USER` into `NAME` at that user's member, which shows its intents as hers but stores them without a user.
+pub(crate) async fn without_node_user<'a>(state: &State, text: &'a str) -> Result<&'a str, Problem> {
+    let (name, Some(user)) = orchestrator::intent::split_name(text) else { return Ok(text) };
+    let node_user = state.0.agent.read(|managers, _| managers.federation.rosters().node_user()).await?;
+    Ok(if node_user == Some(user) { name } else { text })
 }
 
 /// Returns the intent to restore. A name refers to the newest ended intent that has left data.

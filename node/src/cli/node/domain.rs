@@ -1,7 +1,7 @@
 //! `tombolo domain …`: join tokens and members.
 
 use clap::Subcommand;
-use client::routes;
+use client::{intents::is_live, routes, text::full_name};
 use daemon::api::schema::{InviteBody, Invited, Removed, RevokeBody};
 use kernel::Span;
 use rear_proto::{membership::Role, user::UserName};
@@ -102,12 +102,23 @@ async fn invite(
 /// Removes a member.
 async fn remove(global: &Global, node: &str) -> anyhow::Result<()> {
     let client = global.client()?;
+    let members = client.read(routes::members()).await?;
     let response = client.delete(routes::member(node)).await?;
     if global.json() {
         return Ok(terminal::print_line(&response.to_string())?);
     }
     let Removed { node, .. } = response::read(&response)?;
-    Ok(terminal::print_line(&format!("removed {} from the domain", node.cell()))?)
+    terminal::print_line(&format!("removed {} from the domain", node.cell()))?;
+    let Some(user) = members.iter().find(|member| member.node == node).and_then(|member| member.user) else {
+        return Ok(());
+    };
+    let mut intents = client.read(routes::intents()).await?;
+    intents.retain(|intent| intent.user == Some(user) && is_live(intent));
+    if !intents.is_empty() {
+        let names: Vec<_> = intents.iter().map(full_name).collect();
+        terminal::eprint_line(&format!("note: {user}'s workloads on this node keep running: {}", names.join(", ")));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ pub(crate) const JOBS: Table<Intent> = Table {
     columns: &[
         ("NAME", |job| job.name.cell()),
         ("USER", |job| job.user.map(|user| user.to_string()).cell()),
+        ("LAB", |job| job.lab.cell()),
         ("PHASE", phase),
         ("TASKS", |job| job.tasks.as_ref().map(|tasks| tasks.count).cell()),
         ("AGE", age),
@@ -50,7 +51,7 @@ pub(crate) const JOBS: Table<Intent> = Table {
         ("RESULTS", |job| job.tasks.as_ref().filter(|tasks| tasks.unfetched).map(|_| "unfetched".to_owned()).cell()),
         ("STATE", job_state::state),
     ],
-    optional: &["USER", "RESULTS"],
+    optional: &["USER", "LAB", "RESULTS"],
     narrowings: &[Cut("STATE", 12)],
     order: in_order,
     ..Table::PLAIN

@@ -4,7 +4,6 @@ use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 use client::{
     handover::{Keeper, Obstacle},
-    intents::is_deleted,
     routes,
 };
 use daemon::api::schema::{HandoverState, Lab};
@@ -61,9 +60,20 @@ pub(crate) fn advice(keeper: &Keeper) -> Option<String> {
     Some(format!("{cause}: {WHILE_OFFLINE}"))
 }
 
-/// Warns if a list of jobs may lack those of the lab's node.
-pub(super) async fn warn_of_absence(global: &Global) -> anyhow::Result<()> {
-    if let Some(reason) = global.client()?.read(routes::lab()).await?.reason {
+/// Returns whether a job stays here although the user expects her lab's node to take it, which she must learn at once.
+pub(super) fn is_unexpected(keeper: &Keeper) -> bool {
+    matches!(keeper, Keeper::Laptop(obstacle) if *obstacle != Obstacle::NoLab)
+}
+
+/// Returns the advice that an attached job only gives once it has run for a while.
+pub(super) fn later_advice(keeper: &Keeper) -> Option<String> {
+    advice(keeper).filter(|_| !is_unexpected(keeper))
+}
+
+/// Warns if a list may lack the jobs of the lab's node.
+pub(crate) async fn warn_of_absence(global: &Global) -> anyhow::Result<()> {
+    let Lab { state, reason, .. } = global.client()?.read(routes::lab()).await?;
+    if let Some(reason) = reason.filter(|_| state != HandoverState::Refused) {
         terminal::eprint_line(&format!("warning: this list may be out of date or incomplete: {}", reason.cell()));
     }
     Ok(())
@@ -83,19 +93,9 @@ pub(super) async fn choose(global: &Global, choice: Choice) -> anyhow::Result<()
         "no lab's node has invited this node for a user: ask its operator for an invitation from `tombolo domain invite \
          --user NAME`, and join with another --data-dir"
     );
-    // A member must be able to leave a lab that it no longer reaches.
-    if !is_on && state == HandoverState::Ready {
-        let mut jobs = client.read(routes::intents()).await?;
-        jobs.retain(|job| job.lab.is_some() && job.tasks.is_some() && !is_deleted(job));
-        let names: Vec<_> = jobs.iter().map(|job| job.name.cell()).collect();
-        ensure!(
-            names.is_empty(),
-            "your lab's node still has jobs of yours: fetch their results, and run `tombolo delete {}` first",
-            names.join(" ")
-        );
+    if is_on || settings.config.lab.hand_over_jobs.is_some() {
+        settings.set("lab", "hand-over-jobs", is_on)?;
     }
-
-    settings.set("lab", "hand-over-jobs", is_on)?;
     if !settings.changes.is_empty() {
         settings.write(&data)?;
     }
@@ -103,6 +103,10 @@ pub(super) async fn choose(global: &Global, choice: Choice) -> anyhow::Result<()
         let status = client.read(routes::status()).await?.pop().context("the daemon did not report its status")?;
         background::restart(global, &data, status.starts).await?;
     }
-    let text = if is_on { notice(global) } else { "this node looks after your jobs".to_owned() };
+    let text = if is_on {
+        notice(global)
+    } else {
+        "this node looks after your new jobs; earlier ones stay where they are".to_owned()
+    };
     Ok(terminal::print_line(&text)?)
 }

@@ -204,7 +204,8 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     match submit(global, args).await?.filter(|_| !detaches) {
         Some((id, keeper)) => {
             let selection = Selection::all(id.to_string());
-            follow::run(global, Follow { selection, advice: handover::advice(&keeper), ..plan }, Interrupt::Stops).await
+            follow::run(global, Follow { selection, advice: handover::later_advice(&keeper), ..plan }, Interrupt::Stops)
+                .await
         }
         None => Ok(()),
     }
@@ -337,10 +338,11 @@ pub(super) async fn create(
     let name = given.unwrap_or(name);
     record::send(&client, id, &name, described).await;
     notes.iter().for_each(|note| preview::note(&name, note));
+    let advises_now = handover::is_unexpected(keeper) || manner.detaches && !is_plain_shell;
+    if let Some(advice) = handover::advice(keeper).filter(|_| advises_now) {
+        preview::note(&name, &advice);
+    }
     if manner.detaches {
-        if let Some(advice) = handover::advice(keeper).filter(|_| !is_plain_shell) {
-            preview::note(&name, &advice);
-        }
         terminal::print_line(&if global.json() { response.to_string() } else { name })?;
     }
     Ok(id)
