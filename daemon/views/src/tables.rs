@@ -170,9 +170,18 @@ pub fn members(managers: &Managers, now: Time) -> Render<Vec<schema::Member>> {
     })
 }
 
-/// Returns the names of this domain's nodes by their ids.
+/// Returns the names of this domain's nodes by their ids. That includes nodes that have left after working with this
+/// one, such as Slurm allocations, because results still refer to them.
 pub fn names(managers: &Managers, _now: Time) -> Render<BTreeMap<NodeId, String>> {
-    small(managers.federation.own_domain().names())
+    let mut names = managers.federation.own_domain().names();
+    let in_use: BTreeSet<String> = names.values().cloned().collect();
+    for (node, peer) in managers.contract.usage().peers() {
+        // A node that has taken over a name must not become ambiguous because of its predecessor.
+        if peer.partner.is_none() && !in_use.contains(&peer.name) {
+            names.entry(*node).or_insert_with(|| peer.name.clone());
+        }
+    }
+    small(names)
 }
 
 /// Returns the nodes to which this one is or was connected: those of its own domain, supernodes of partners, and

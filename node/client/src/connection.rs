@@ -16,7 +16,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon::api::schema::{ApiError, LAB_PREFIX, names::with_partners};
+use daemon::api::schema::{ApiError, Intent, LAB_PREFIX, names::with_partners};
 use futures::{Stream, StreamExt as _, stream};
 use reqwest::{Body, Method, RequestBuilder, StatusCode, Url};
 use serde::{Serialize, de::DeserializeOwned};
@@ -326,6 +326,13 @@ impl Client {
     pub async fn learn_names(&self) {
         let (own, partners) = tokio::join!(self.read(routes::names()), self.read(routes::partners()));
         names::set(with_partners(own.unwrap_or_default(), partners.unwrap_or_default()));
+    }
+
+    /// Learns the names from the node that looks after a job. Only that node knows the providers that have come and
+    /// gone while this one was off.
+    pub async fn learn_names_for(&self, job: &Intent) {
+        let is_for_lab = self.is_for_lab || job.lab.is_some();
+        Self { is_for_lab, ..self.clone() }.learn_names().await;
     }
 
     /// Returns the address of the dashboard, with a fragment that only the browser sees.

@@ -246,7 +246,7 @@ impl<V: View> Follower<V> {
         self.job = self.client.read(routes::intent(self.job.id)).await?;
         let is_new = |node: &kernel::NodeId| !known.contains(node) && crate::names::of(&node.to_string()).is_none();
         if providers(&self.job).iter().any(is_new) {
-            self.client.now().learn_names().await;
+            self.client.now().learn_names_for(&self.job).await;
         }
         Ok(())
     }

@@ -45,7 +45,7 @@ pub(super) fn run(global: &Global, plan: Follow, interrupt: Interrupt) -> LocalB
     Box::pin(async move {
         let mut client = PatientClient::expecting_lab(global.client()?);
         let job: Intent = client.read(routes::intent(&plan.selection.name)).await?;
-        client.now().learn_names().await;
+        client.now().learn_names_for(&job).await;
         let name = full_name(&job);
         let stop = routes::stop_job(job.id);
 
