@@ -192,6 +192,7 @@ mod tests {
             schedules: Vec::new(),
             run: None,
             uses: Vec::new(),
+            forwards_ports: false,
             user: None,
         }
     }
