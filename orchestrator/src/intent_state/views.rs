@@ -100,6 +100,10 @@ impl IntentState {
             {
                 view.reason = Some(format!("it {wait}"));
             }
+            // The slots of such a job are closed, but it hasn't lost them.
+            if self.set.is_live() && self.intent().awaits_jobs() {
+                "Waiting".clone_into(&mut view.status);
+            }
             // While the old copy of a replica still runs, that copy has the replica's ports.
             if let Some(old) = self.set.old_copies.endpoints(index) {
                 view.endpoints = old.to_vec();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent::{Batch, Command, Event, Output, Watch};
 use kernel::{IntentId, Span, Time};
-use orchestrator::{Phase, view::WorkloadView};
+use orchestrator::{Intent, Phase, view::WorkloadView};
 use rear_proto::{
     Table,
     workload::{Cause, Restart},
@@ -140,7 +140,10 @@ impl Liveness {
         tracked.known |= phase.is_some();
         let now = world.now();
         let within = if tracked.deleted { DELETED_WITHIN } else { self.stated_within };
-        if is_stated(phase, tracked.deleted) {
+        // The time of a job only counts once its earlier jobs have succeeded.
+        let definition = world.managers(tracked.node).and_then(|managers| managers.orchestrator.definition(&intent));
+        let awaits_jobs = !tracked.deleted && definition.is_some_and(Intent::awaits_jobs);
+        if is_stated(phase, tracked.deleted) || awaits_jobs {
             tracked.set_deadline(&mut self.due, intent, None);
             if matches!(phase, None | Some(Phase::Deleted)) {
                 self.intents.remove(&intent);
