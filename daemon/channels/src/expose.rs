@@ -9,7 +9,7 @@
 //! | `handover.rs` | passes an open port to its next owner |
 //! | `addresses.rs` | keeps one port open for all replicas of a workload |
 //! | `public.rs` | opens single ports to other machines |
-//! | `forwarded.rs` | opens the ports of workloads that another node looks after |
+//! | `forwarded.rs`, `lab_port.rs` | opens the ports of workloads that another node looks after |
 //! | `spread.rs` | chooses the replica for each of its connections |
 //! | `udp.rs` | UDP ports, whose senders count as connections |
 //! | `client.rs` | wraps the client's connection |
@@ -17,8 +17,9 @@
 
 mod addresses;
 mod client;
-pub mod forwarded;
+mod forwarded;
 mod handover;
+pub mod lab_port;
 mod navigation;
 mod opening;
 mod public;

@@ -9,7 +9,7 @@ use axum::{
     extract::{FromRequestParts, Request},
     http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts},
 };
-use daemon_channels::expose::forwarded::{Connector, ForwardedPort};
+use daemon_channels::expose::lab_port::{Connector, ForwardedPort};
 use daemon_http::{
     body::{Path, UrlQuery},
     problem::Problem,

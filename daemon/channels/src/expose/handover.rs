@@ -17,7 +17,7 @@ use vfabric::messages::Target;
 
 use super::{
     MAX_CONNECTIONS, PATIENCE, PortListener,
-    forwarded::{Connector, ForwardedPort},
+    lab_port::{Connector, ForwardedPort},
     public::PublicListener,
     spread::Spread,
 };

@@ -7,8 +7,9 @@ use orchestrator::{intent::Protocol, messages::ExecutorReport};
 use rear_proto::local::LocalPort;
 
 use super::{
-    Expose, forwarded,
+    Expose,
     handover::{Claim, Destination, OpenPort, Owner},
+    lab_port,
 };
 
 /// The pause after the first failed try; it grows with each one. When a workload moves to another provider, its port is
@@ -70,7 +71,7 @@ impl Expose {
                 LocalPort::Last(port) if tries < TRIES_OF_LAST => port,
                 LocalPort::Last(_) | LocalPort::Free => 0,
                 LocalPort::Forwarded(chosen) => {
-                    self.report(owner.clone(), Ok(forwarded::url_at_member(protocol, chosen))).await;
+                    self.report(owner.clone(), Ok(lab_port::url_at_member(protocol, chosen))).await;
                     return None;
                 }
             };
