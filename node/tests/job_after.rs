@@ -43,6 +43,10 @@ async fn last_step_gets_the_results_of_all_earlier_steps_instead_of_stale_copies
     }
     let refusal = submit(&lab, "--after sweep --each prepared/data", "true").await;
     assert!(refusal.stderr.contains("without the results of prepare"), "{refusal:?}");
+    submit(&lab, "--name twin --after prepare --tasks 2 --out results", "true").await;
+    let refusal = submit(&lab, "--after sweep --after twin", "true").await;
+    assert!(refusal.stderr.contains("one would replace the other's"), "{refusal:?}");
+    assert_eq!(command(&lab, "delete twin").await.code, Some(0));
 
     assert_eq!(command(&lab, "job wait prepare").await.code, Some(1));
     lab.pair.borrower.kill().await.unwrap();

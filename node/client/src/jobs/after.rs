@@ -1,6 +1,9 @@
 //! Finds the jobs that a new job waits for, and refuses what wouldn't work as if the jobs ran one after another here.
 
-use std::path::{self, Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{self, Path, PathBuf},
+};
 
 use daemon::{
     api::schema::{ApiError, Intent, Tasks},
@@ -47,6 +50,11 @@ pub enum CannotWait {
          fetch those results and leave out --after"
     )]
     ReadTooEarly { job: String, path: String },
+    #[error(
+        "{0} and {1} both write their tasks' folders to {2}, so one would replace the other's: give them different \
+         folders in --out"
+    )]
+    SameFolder(String, String, String),
 }
 
 impl EarlierJobs {
@@ -82,6 +90,7 @@ impl EarlierJobs {
 
     /// Checks that the new job will find all results. `read_now` has the local paths that it takes other than as input.
     pub fn check(&self, read_now: &[&Path]) -> anyhow::Result<()> {
+        self.check_sweeps()?;
         for job in &self.all {
             let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.is_shell) else { continue };
             for results in named_results(tasks) {
@@ -106,6 +115,20 @@ impl EarlierJobs {
         Ok(())
     }
 
+    /// Refuses two named sweeps whose task folders have the same place.
+    fn check_sweeps(&self) -> Result<(), CannotWait> {
+        let mut writers = BTreeMap::new();
+        for job in self.all.iter().filter(|job| self.named.contains(&job.id)) {
+            let Some(tasks) = job.tasks.as_ref().filter(|tasks| tasks.count > 1) else { continue };
+            for (folder, _) in destinations(tasks).roots().into_iter().filter(|(_, has_numbered)| *has_numbered) {
+                if let Some(other) = writers.insert(folder.clone(), job).filter(|other| other.id != job.id) {
+                    return Err(CannotWait::SameFolder(full_name(other), full_name(job), folder.display().to_string()));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the node that has the earlier jobs. Without them, the new job would go to the `usual` one.
     pub fn keeper(&self, usual: Keeper) -> Result<Keeper, CannotWait> {
         let keeper = match (usual, self.all.iter().find(|job| job.lab.is_none())) {
@@ -121,9 +144,13 @@ impl EarlierJobs {
 
 /// Returns the local files and folders that a job has named for its results.
 fn named_results(tasks: &Tasks) -> Vec<PathBuf> {
-    let files = tasks.out_files.iter().map(|name| Out::file(name));
-    let outs = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
-    let destinations = Destinations::new(outs, tasks.count > 1);
+    let destinations = destinations(tasks);
     let paths = destinations.roots().into_keys().chain(destinations.merged());
     paths.filter(|path| path != Path::new(".")).collect()
+}
+
+fn destinations(tasks: &Tasks) -> Destinations {
+    let files = tasks.out_files.iter().map(|name| Out::file(name));
+    let outs = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
+    Destinations::new(outs, tasks.count > 1)
 }
