@@ -31,6 +31,8 @@ use crate::scattered::{self, Scattered};
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest pause within a response.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time for a part of a task's live output: enough for the largest at 300 kbit/s.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for a worker's next request for files. On a slow line, the last ones may still be in buffers for minutes.
 const SUPPLY_TIMEOUT: Duration = Duration::from_secs(900);
 /// The pause before a broken transfer goes on.
@@ -101,7 +103,7 @@ impl Worker {
             let stdout = read_bytes(&mut stream, sizes[0], MAX_OUTPUT).await?;
             Ok(Some(LiveOutput { run, streams: [stdout, read_bytes(&mut stream, sizes[1], MAX_OUTPUT).await?] }))
         };
-        timeout(OPEN_TIMEOUT * 2, reading).await?
+        timeout(OUTPUT_TIMEOUT, reading).await?
     }
 
     /// Copies an archive to `part`, going on where an earlier copy has ended, and then moves it to `whole`. Returns `false` if the

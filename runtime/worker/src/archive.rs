@@ -75,7 +75,7 @@ impl<W: Write> Hashing<W> {
         Self { to, hash: Sha256::new(), size: 0 }
     }
 
-    pub(crate) const fn size(&self) -> u64 {
+    pub const fn size(&self) -> u64 {
         self.size
     }
 

@@ -19,7 +19,8 @@ use tempfile::NamedTempFile;
 
 use crate::{
     archive, checkpoints, clock,
-    folder::{self, Changes, Folder, Listing},
+    folder::{self, Changes, Folder},
+    listing::{self, Listing},
     messages::{Details, Outcome, Packed},
     process::Cut,
     result::{self, name_some},
@@ -103,7 +104,7 @@ fn is_intact(work: &Folder, files: &Listing) -> bool {
 fn select(shared: &Shared, work: &Folder) -> Selection {
     let mut changes = work.changes();
     let checkpoint = shared.path("checkpoint");
-    let mut saved = folder::contents(&checkpoint);
+    let mut saved = listing::contents(&checkpoint);
     saved.remove(Path::new(MARKER));
     let mut room = MAX_BYTES;
     let mut lacks = Vec::new();

@@ -29,6 +29,8 @@ pub(crate) struct Baseline {
     ipc_before_setup: BTreeSet<ipc::Object>,
     ipc_after_setup: BTreeSet<ipc::Object>,
     unreadable: Vec<PathBuf>,
+    /// The changes for the next reset, if they are known already.
+    changes: Option<Vec<PathBuf>>,
     /// What the latest reset couldn't undo, for the result of the next task.
     pub(crate) notes: Vec<String>,
 }
@@ -53,6 +55,7 @@ impl Baseline {
             server_count: 0,
             ipc_before_setup: ipc::objects(),
             ipc_after_setup: BTreeSet::new(),
+            changes: None,
             notes: Vec::new(),
         })
     }
@@ -86,6 +89,19 @@ impl Baseline {
         self.servers.is_some() && path.ancestors().any(is_of_setup)
     }
 
+    /// Returns the paths that an ended task has changed, and keeps them for the next reset. Returns `None` while the setup's
+    /// servers run, since those may change more at any time.
+    pub(crate) fn find_changes(&mut self) -> Option<&[PathBuf]> {
+        let snapshot = self.after_setup.as_ref().unwrap_or(&self.before_setup);
+        self.changes = self.servers.is_none().then(|| snapshot.changes(&BTreeSet::new()));
+        self.changes.as_deref()
+    }
+
+    /// Makes the next reset look for changes itself.
+    pub(crate) fn forget_changes(&mut self) {
+        self.changes = None;
+    }
+
     /// Undoes the changes of the last task. If it has to undo the setup too, it returns the reason.
     pub(crate) fn reset(&mut self) -> io::Result<Option<String>> {
         let cause = self.reset_files()?;
@@ -112,7 +128,7 @@ impl Baseline {
         let mut cause = None;
         if let Some(snapshot) = &self.after_setup {
             let open = self.servers.as_ref().map(Family::written_files).unwrap_or_default().known;
-            let changes = snapshot.changes(&open);
+            let changes = self.changes.take().unwrap_or_else(|| snapshot.changes(&open));
             let changed = changes.iter().find(|path| !snapshot.can_restore(path) || self.concerns_server(path));
             let has_died = self.servers.as_ref().is_some_and(|servers| servers.count_roots() < self.server_count);
             let may_use_ipc = self.servers.is_some() && !self.leftover_ipc().is_empty();
@@ -131,6 +147,7 @@ impl Baseline {
         }
         self.servers = None;
         let none = BTreeSet::new();
-        self.before_setup.restore(self.before_setup.changes(&none), &none).map(|()| cause)
+        let changes = self.changes.take().unwrap_or_else(|| self.before_setup.changes(&none));
+        self.before_setup.restore(changes, &none).map(|()| cause)
     }
 }

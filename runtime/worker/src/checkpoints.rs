@@ -18,7 +18,8 @@ use crate::{
     archive::{self, Fidelity},
     clock,
     family::{self, Family, OpenFiles},
-    folder::{self, Folder, Listing},
+    folder::Folder,
+    listing::{self, Listing},
     messages::{self, Packed},
     process::{Cut, note},
     resuming,
@@ -102,7 +103,7 @@ pub(crate) fn watch(shared: &Shared) {
             let packed = shared.state.lock().saved.listing.clone();
             history = History { run: running.run, packed, ..History::default() };
         }
-        let listing = folder::contents(&folder);
+        let listing = listing::contents(&folder);
         let began = clock::now();
         let open = if listing.is_empty() { OpenFiles::default() } else { open_files(&family) };
         let outcome = match history.look(listing, |name| open.may_be_incomplete(&folder.join(name))) {
@@ -172,7 +173,7 @@ fn copy(
     let folder = shared.path("checkpoint");
     let work = shared.state.lock().folder.clone();
     let list_changes = || work.as_deref().map(Folder::changes).unwrap_or_default();
-    let listing = folder::contents(&folder);
+    let listing = listing::contents(&folder);
     let changes = list_changes();
     let open = open_files(family);
     let differs = |name: &PathBuf, other: &Listing| listing.get(name) != other.get(name) && !logs.contains(name);
@@ -189,7 +190,7 @@ fn copy(
     let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback, scratch.findings)?;
     let file = tempfile::tempfile_in(&shared.settings.folder)?;
     let packed = archive::pack(contents.items.iter().map(|item| (&item.path, &item.name)), &file);
-    let after = folder::contents(&folder);
+    let after = listing::contents(&folder);
     // The setup's servers keep running during a pause.
     let is_consistent = if is_paused {
         !listing.keys().any(|name| differs(name, &after))
@@ -203,7 +204,7 @@ fn copy(
 /// Packs what a stopped task has left, unless a signal may have stopped it in the middle of saving.
 pub(crate) fn last(shared: &Shared, cut: &Cut, work: Option<&Folder>) -> io::Result<Option<(u64, Packed)>> {
     let folder = shared.path("checkpoint");
-    let listing = folder::contents(&folder);
+    let listing = listing::contents(&folder);
     if listing.is_empty() {
         return resuming::ensure_readable(&folder).map(|()| None);
     }
@@ -231,7 +232,7 @@ pub(crate) fn last(shared: &Shared, cut: &Cut, work: Option<&Folder>) -> io::Res
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::folder::Stamp;
+    use crate::listing::Stamp;
 
     /// Returns the looks that lead to a checkpoint, if one file is complete, and an open one grows by so many bytes at each.
     fn checkpoints(growth: u64) -> Vec<u32> {

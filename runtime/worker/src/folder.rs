@@ -23,39 +23,11 @@ use serde::{Deserialize, Serialize};
 use crate::{
     archive::{self, Extent},
     clock,
+    listing::{self, Listing, Stamp, add, contents, everything},
     originals::Originals,
     sqlite, sudo,
     values::ARCHIVE_ENDING,
 };
-
-/// Files and folders by their relative paths.
-pub(crate) type Listing = BTreeMap<PathBuf, Stamp>;
-
-/// The metadata that shows a change. That of a folder doesn't depend on its contents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub(crate) struct Stamp {
-    pub(crate) size: u64,
-    pub(crate) mode: u32,
-    pub(crate) owner: (u32, u32),
-    /// `None` for a folder.
-    pub(crate) modified: Option<(i64, i64)>,
-    /// The time of the inode's last change, which shows a `cp -p`.
-    pub(crate) changed: Option<(i64, i64)>,
-}
-
-impl Stamp {
-    pub(crate) fn of(found: &Metadata) -> Self {
-        let modified = (!found.is_dir()).then(|| (found.mtime(), found.mtime_nsec()));
-        let changed = modified.map(|_| (found.ctime(), found.ctime_nsec()));
-        Self {
-            size: if found.is_file() { found.len() } else { 0 },
-            mode: found.mode(),
-            owner: (found.uid(), found.gid()),
-            modified,
-            changed,
-        }
-    }
-}
 
 /// What a task has left in the wanted parts of the working folder.
 #[derive(Default)]
@@ -68,6 +40,8 @@ pub(crate) struct Written {
     pub(crate) deleted: BTreeMap<PathBuf, Option<Digest>>,
     /// New caches, which only come back if they are named.
     pub(crate) caches: Vec<PathBuf>,
+    /// Whether collecting them has changed owners or permissions.
+    pub(crate) was_unlocked: bool,
 }
 
 /// How the working folder differs from its state after the setup, apart from caches.
@@ -153,6 +127,13 @@ impl Wanted {
             (None, None) => (Self::Path(text.into()), Some(folder_for(text, command))),
         }
     }
+
+    fn path(&self) -> Option<&Path> {
+        match self {
+            Self::Path(path) => Some(path),
+            Self::All | Self::Pattern(_) => None,
+        }
+    }
 }
 
 /// The working folder of a slot.
@@ -170,8 +151,14 @@ pub(crate) struct Folder {
     originals: Arc<Mutex<Originals>>,
     /// The wanted files before the task.
     before: Listing,
+    /// The paths at and below which the folder may differ from `before`. The empty path stands for all of it.
+    touched: BTreeSet<PathBuf>,
+    /// What was created for the running task, and so isn't part of the slot's baseline.
+    added: BTreeSet<PathBuf>,
     /// All files before the first task since the setup, except the contents of caches.
     initial: Option<Listing>,
+    /// The wanted parts of the input that `initial` lacks.
+    gone_since_setup: Vec<PathBuf>,
     /// The start of the task, in milliseconds since 1970.
     started: i64,
 }
@@ -205,7 +192,7 @@ impl Folder {
             ..Stamp::default()
         };
         folder.unpacked = entries.map(|(name, kind, size)| (name, stamp(kind, size))).collect();
-        folder.before = folder.list();
+        folder.before = folder.list(&everything());
         folder.before.retain(|name, stamp| fingerprints.contains(&fingerprint((name, stamp))));
         folder.unpacked.extend(folder.before.clone());
         folder.initial = Some(folder.unpacked.clone());
@@ -213,9 +200,7 @@ impl Folder {
     }
 
     pub(crate) fn origins(&self) -> Origins {
-        let is_gone_since_setup = |name: &&PathBuf| self.initial.is_some() && self.is_wanted(name) && !self.had(name);
-        let gone = self.unpacked.keys().filter(is_gone_since_setup);
-        let unseen = self.originals.lock().unseen.iter().chain(gone).map(OsString::from).collect();
+        let unseen = self.originals.lock().unseen.iter().chain(&self.gone_since_setup).map(OsString::from).collect();
         Origins { archives: self.archives.clone(), unseen }
     }
 
@@ -232,7 +217,10 @@ impl Folder {
             created,
             unpacked: Listing::new(),
             before: Listing::new(),
+            touched: everything(),
+            added: BTreeSet::new(),
             initial: None,
+            gone_since_setup: Vec::new(),
             started: 0,
             originals: Arc::default(),
         }
@@ -252,7 +240,9 @@ impl Folder {
 
     /// Adds scattered files to the input, until the folder is cleared.
     fn add_own(&mut self, archive: &Path) -> io::Result<()> {
-        let names = self.own.insert(archive::entries(archive)?.into_iter().map(|(name, _)| name).collect());
+        let names: Vec<_> = archive::entries(archive)?.into_iter().map(|(name, _)| name).collect();
+        self.added.extend(names.iter().map(|name| first_missing(&self.path, name).to_owned()));
+        let names = self.own.insert(names);
         self.archives.push(archive.to_owned());
         self.originals = Arc::default();
         archive::unpack_input(&[archive], &self.path)?;
@@ -267,24 +257,51 @@ impl Folder {
 
     /// Unpacks a task's `own` archive, creates the wanted folders, and notes the files that are there before the task.
     pub(crate) fn prepare(&mut self, own: Option<&Path>) -> io::Result<()> {
+        let mut touched = std::mem::replace(&mut self.touched, everything());
+        self.added.clear();
         own.map_or(Ok(()), |archive| self.add_own(archive))?;
         self.originals.lock().unseen.clear();
         for folder in &self.created {
             if fs::symlink_metadata(self.path.join(folder)).is_err() {
+                self.added.insert(first_missing(&self.path, folder).to_owned());
                 fs::create_dir_all(self.path.join(folder))?;
             }
         }
-        self.before = self.list();
+
+        touched.extend(self.added.iter().cloned());
+        let mut listing = self.list(&touched);
+        for part in &touched {
+            listing::remove_below(&mut self.before, part);
+        }
+        self.before.append(&mut listing);
         if self.initial.is_none() {
             self.initial = Some(self.list_except(&is_cache));
+            let gone = self.unpacked.keys().filter(|name| self.is_wanted(name) && !self.had(name));
+            self.gone_since_setup = gone.cloned().collect();
         }
         self.started = clock::time().0.cast_signed();
         Ok(())
     }
 
+    /// Notes that an ended task has changed nothing but these absolute paths, and that nothing else will change before the next one.
+    /// Neither its results nor the next task then need a walk through the whole folder.
+    pub(crate) fn note_changes(&mut self, changes: &[PathBuf]) {
+        let inside = changes.iter().filter_map(|path| path.strip_prefix(&self.path).ok());
+        // A named path may lead through a link, so its files can have changed under other names.
+        let named = self.wanted.iter().filter_map(Wanted::path);
+        self.touched = inside.chain(named).map(Path::to_owned).chain(self.added.iter().cloned()).collect();
+
+        let databases = self.touched.iter().map(|name| sqlite::split(name).map_or(&**name, |(database, _)| database));
+        let companions = databases.flat_map(|database| sqlite::journals(database).into_iter().chain([database.into()]));
+        let companions: Vec<_> = companions.filter(|name| self.before.contains_key(name)).collect();
+        self.touched.extend(companions);
+    }
+
     /// Notes that the setup is about to run.
     pub(crate) fn forget_setup(&mut self) {
+        self.touched = everything();
         self.initial = None;
+        self.gone_since_setup.clear();
     }
 
     /// Returns whether a path existed after the setup.
@@ -338,24 +355,23 @@ impl Folder {
     }
 
     fn list_except(&self, is_skipped: &dyn Fn(&Path) -> bool) -> Listing {
-        let mut listing = Listing::new();
-        list(&self.path, Path::new(""), is_skipped, &mut listing);
-        listing
+        listing::of_parts(&self.path, &everything(), is_skipped)
     }
 
-    fn list(&self) -> Listing {
+    /// Lists the named paths, and the other wanted files at and below some paths.
+    fn list(&self, parts: &BTreeSet<PathBuf>) -> Listing {
         let mut listing = Listing::new();
         let is_matched = |name: &Path| {
             self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Pattern(pattern) if pattern.is_match(name)))
         };
         if self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Pattern(_))) {
             // A pattern may name the output of a compiler, which is marked as a cache.
-            listing = contents(&self.path);
+            listing = listing::of_parts(&self.path, parts, &|_| false);
             listing.retain(|name, stamp| stamp.modified.is_some() && is_matched(name));
         }
         for wanted in &self.wanted {
             match wanted {
-                Wanted::All => list(&self.path, Path::new(""), &|path| self.is_new_cache(path), &mut listing),
+                Wanted::All => listing.append(&mut listing::of_parts(&self.path, parts, &|it| self.is_new_cache(it))),
                 Wanted::Path(path) => add(&self.path, path, &|_| false, &mut listing),
                 Wanted::Pattern(_) => {}
             }
@@ -375,7 +391,7 @@ impl Folder {
     }
 
     pub(crate) fn is_named(&self, name: &Path) -> bool {
-        self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Path(path) if name.starts_with(path)))
+        self.wanted.iter().filter_map(Wanted::path).any(|path| name.starts_with(path))
     }
 
     fn is_wanted(&self, name: &Path) -> bool {
@@ -410,11 +426,11 @@ impl Folder {
         let mut written = self.written(is_reset);
         let disposable = written.files.iter().filter(|(_, may_move)| **may_move).map(|(name, _)| self.path.join(name));
         if sudo::take_trees(disposable) {
-            written = self.written(is_reset);
+            written = Written { was_unlocked: true, ..self.written(is_reset) };
         }
         // Each round looks one level deeper into folders that were closed.
         while written.files.keys().filter(|name| make_readable(&self.path.join(name))).count() > 0 {
-            written = self.written(is_reset);
+            written = Written { was_unlocked: true, ..self.written(is_reset) };
         }
         let replaced = written.files.keys().filter_map(|name| Some((name.clone(), self.original(name)?.1?)));
         written.replaced = replaced.collect();
@@ -428,7 +444,7 @@ impl Folder {
     /// setup has put there.
     pub(crate) fn written(&self, is_reset: bool) -> Written {
         let mut written = Written::default();
-        let listing = self.list();
+        let listing = self.list(&self.touched);
         let journals = listing.iter().filter_map(|(name, stamp)| Some((sqlite::split(name)?, name, stamp)));
         // A database and its journals only fit together as they were at one moment, so they come back together.
         for ((database, suffix), name, stamp) in journals.filter(|(_, name, _)| sqlite::owns(&self.path.join(name))) {
@@ -488,28 +504,9 @@ fn folder_for(wanted: &str, command: &[String]) -> PathBuf {
     if is_created || path.extension().is_some() { path.parent().unwrap_or(path) } else { path }.to_owned()
 }
 
-/// Adds a file or a folder, and the contents of a folder unless they are skipped.
-fn add(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bool, listing: &mut Listing) {
-    let path = root.join(relative);
-    let Ok(metadata) = fs::symlink_metadata(&path) else { return };
-    listing.insert(relative.to_owned(), Stamp::of(&metadata));
-    if metadata.is_dir() && !is_skipped(&path) {
-        list(root, relative, is_skipped, listing);
-    }
-}
-
-/// Adds the contents of a folder.
-fn list(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bool, listing: &mut Listing) {
-    for entry in fs::read_dir(root.join(relative)).into_iter().flatten().flatten() {
-        add(root, &relative.join(entry.file_name()), is_skipped, listing);
-    }
-}
-
-/// Lists everything in a folder.
-pub(crate) fn contents(folder: &Path) -> Listing {
-    let mut listing = Listing::new();
-    list(folder, Path::new(""), &|_| false, &mut listing);
-    listing
+/// Returns the first folder on the way to a path that doesn't exist yet, or else that path.
+fn first_missing<'a>(root: &Path, name: &'a Path) -> &'a Path {
+    name.ancestors().take_while(|above| root.join(above).symlink_metadata().is_err()).last().unwrap_or(name)
 }
 
 /// Returns whether the worker isn't allowed to read a file, or to look into a folder.

@@ -30,7 +30,8 @@
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
 //! | `baseline.rs`, `snapshot.rs` | the state in which each task starts; recording and restoring its files |
 //! | `command.rs`, `shell.rs`, `values.rs` | the command of a task; quoting in its script; the values that it may contain |
-//! | `folder.rs`, `archive.rs`, `checkpoints.rs` | the working folder; archives of files; those that a task saves while it runs |
+//! | `folder.rs`, `listing.rs` | the working folder; lists of its files |
+//! | `archive.rs`, `checkpoints.rs` | archives of files; those that a task saves while it runs |
 
 pub mod archive;
 mod autosave;
@@ -45,6 +46,7 @@ mod folder;
 mod ipc;
 mod journal;
 mod kernel_files;
+mod listing;
 mod memory_kills;
 pub mod messages;
 mod originals;

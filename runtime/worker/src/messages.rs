@@ -20,7 +20,7 @@ pub const MAX_INLINE: u64 = 64 << 10;
 /// The most results that a worker reports before the borrower confirms some.
 pub const WINDOW: usize = 1024;
 /// The most bytes of one stream in an [`OutputPart`].
-pub const MAX_OUTPUT: u64 = 256 << 10;
+pub const MAX_OUTPUT: u64 = 1 << 20;
 /// A worker asks for the files of further tasks until it has this many bytes in advance, and gets about as many at once.
 pub const SUPPLY_BYTES: u64 = 16 << 20;
 /// A slot needs room for the scattered files of its running task, their archive, and the archive for its next task.

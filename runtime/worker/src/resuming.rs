@@ -17,7 +17,8 @@ use tempfile::NamedTempFile;
 use crate::{
     archive,
     baseline::Baseline,
-    folder::{self, Changes, Folder, InputVersion, Listing, Stamp},
+    folder::{self, Changes, Folder, InputVersion},
+    listing::{self, Listing, Stamp},
     parcel::Item,
     process::note,
     result::name_some,
@@ -92,7 +93,7 @@ pub(crate) struct Resumed {
 impl Resumed {
     /// Returns the notes for the task's result.
     pub(crate) fn into_notes(mut self, shared: &Shared, failure: Option<Cause>) -> Vec<String> {
-        let is_unchanged = |saved| saved == folder::contents(&shared.path("checkpoint"));
+        let is_unchanged = |saved| saved == listing::contents(&shared.path("checkpoint"));
         if matches!(failure, Some(Cause::Exited(_))) && self.saved.is_some_and(is_unchanged) {
             self.notes.push(UNREPEATABLE.to_owned());
         }
@@ -189,7 +190,7 @@ pub(crate) fn restore(
     let streams = manifest.streams.restore(&saved, &output)?;
     let mut notes = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
     restore_attributes(&shared.settings.folder, &manifest);
-    let mut state = Saved { listing: folder::contents(&saved), streams, ..Saved::default() };
+    let mut state = Saved { listing: listing::contents(&saved), streams, ..Saved::default() };
     state.scratch.findings = manifest.findings;
     state.scratch.findings.was_refreshed |= manifest.fallback.is_some();
     let summary = if state.scratch.findings.was_refreshed {
@@ -215,7 +216,7 @@ fn spare_servers(saved: &Path, manifest: &Manifest, work: &Folder, baseline: &Ba
     let mut changed = Vec::from_iter(manifest.deleted.iter().map(PathBuf::from));
     changed.retain(|name| baseline.concerns_server(&work.path.join(name)));
     for part in [SCRATCH, OUTPUTS] {
-        for (name, _) in folder::contents(&saved.join(part)).into_iter().filter(|content| content.1.modified.is_some())
+        for (name, _) in listing::contents(&saved.join(part)).into_iter().filter(|content| content.1.modified.is_some())
         {
             let path = work.path.join(&name);
             // A setup often creates the folder for the outputs.
@@ -246,12 +247,12 @@ fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Resul
         let path = work.path.join(name);
         if is_replaced(name) {
             replaced.insert(name.to_owned());
-        } else if folder::is_cache(&path) || path.is_symlink() || folder::contents(&path).is_empty() {
+        } else if folder::is_cache(&path) || path.is_symlink() || listing::contents(&path).is_empty() {
             folder::remove_any(&path)?;
         }
     }
     for part in [SCRATCH, OUTPUTS].map(|name| saved.join(name)).iter().filter(|part| part.exists()) {
-        for name in folder::contents(part).into_keys().filter(|name| is_replaced(name)) {
+        for name in listing::contents(part).into_keys().filter(|name| is_replaced(name)) {
             // New input often includes the outputs of the failed run, which are ahead of the checkpoint.
             if part.ends_with(OUTPUTS) && (work.is_named(&name) || !originals.contains_key(&*name)) {
                 overwritten.push(name);
@@ -280,7 +281,7 @@ fn restore_attributes(root: &Path, manifest: &Manifest) {
     let mut present = Listing::new();
     if !manifest.attributes.is_empty() {
         // Unlike the manifest's names, a listing never leads out of the folder.
-        present = folder::contents(root);
+        present = listing::contents(root);
     }
     for (name, attributes) in manifest.attributes.iter().rev() {
         let Some(stamp) = present.get(Path::new(name)) else { continue };

@@ -24,7 +24,7 @@ use crate::{
     command::{Invocation, Task},
     diagnosis,
     family::Family,
-    folder::{self, Folder},
+    folder::{self, Folder, Written},
     messages::{Details, Outcome, Packed, heartbeat, new_id},
     process::{Ended, Halt, Process, note},
     refused_hosts,
@@ -149,19 +149,17 @@ impl Runner<'_> {
         let started = clock::time();
         let began = clock::now();
         let task = Task { number: self.values.original(attempt.task), values: self.values.of(attempt.task) };
+        let value = task.value();
         let reserve = shared.settings.is_shell.then(|| result::reserve(&shared.settings.folder));
         let ran = prepared.and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt), Ok));
         drop(reserve);
         let mut ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
         ended.notes.extend(ended.is_shortage.then(|| diagnosis::SHORTAGE.to_owned()));
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
-        let folder = self.folder.as_ref().filter(|_| is_prepared);
-        let written =
-            folder.map(|folder| folder.collect(self.baseline.is_some(), self.brief.count == 1)).unwrap_or_default();
+        let written = if is_prepared { self.collect(&ended) } else { Written::default() };
         let is_wanted = shared.state.lock().attempt().is_some();
         let outcome = is_wanted.then(|| {
             let details = self.details(&ended);
-            let value = task.value();
             let outcome = Outcome { run, end, started, value, archive: None, details };
             result::pack(outcome, &written, &shared.settings.folder, self.brief.storage)
         });
@@ -183,6 +181,23 @@ impl Runner<'_> {
             thread::sleep(AFTER_EXCESS);
         }
         Ok(())
+    }
+
+    /// Returns what a task has written. The same walk through its files also finds what the next reset must undo.
+    fn collect(&mut self, ended: &Ended) -> Written {
+        let Some(folder) = &mut self.folder else { return Written::default() };
+        let is_alone = self.brief.count == 1;
+        let Some(baseline) = &mut self.baseline else { return folder.collect(false, is_alone) };
+        if !ended.has_survivors
+            && let Some(changes) = baseline.find_changes()
+        {
+            Arc::make_mut(folder).note_changes(changes);
+        }
+        let written = folder.collect(true, is_alone);
+        if written.was_unlocked {
+            baseline.forget_changes();
+        }
+        written
     }
 
     /// Packs the checkpoint of a task that was stopped.

@@ -3,10 +3,7 @@
 use kernel::Quantity;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    archive::MAX_FILES,
-    folder::{Changes, Listing},
-};
+use crate::{archive::MAX_FILES, folder::Changes, listing::Listing};
 
 /// The most bytes of scratch files in a checkpoint. Each checkpoint sends them again.
 const MAX_BYTES: u64 = 256 << 20;
@@ -91,7 +88,7 @@ impl Scratch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::folder::Stamp;
+    use crate::listing::Stamp;
 
     #[test]
     fn large_scratch_files_are_dispensable_if_they_only_accumulate_or_stay_the_same() {

@@ -5,6 +5,7 @@ use std::{
     io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write as _},
     net::Shutdown,
     os::unix::fs::FileExt as _,
+    path::Path,
     sync::Arc,
     thread,
     time::Duration,
@@ -28,6 +29,8 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two looks at the output of a task.
 const OUTPUT_INTERVAL: Duration = Duration::from_millis(20);
+/// How long output gathers before it is sent. Each request costs the borrower a new encrypted stream.
+const OUTPUT_DELAY: Duration = Duration::from_millis(100);
 /// The pause between two checks of whether a held worker is idle. The owner of the machine may be waiting for it.
 const HOLD_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after a batch of reports, for each report in it and at most. The results of very short tasks gather meanwhile, so that
@@ -245,19 +248,30 @@ fn output(shared: &Shared, stream: &mut Socket, task: u32, run: Option<u64>, fro
     let began = clock::now();
     loop {
         let Some(present) = running() else { return messages::write(stream, &None::<OutputPart>) };
-        let read = |stream: usize| {
-            let mut file = File::open(shared.path("output").join(STREAMS[stream]))?;
-            file.seek(SeekFrom::Start(if run == Some(present) { from[stream] } else { 0 }))?;
-            let mut bytes = Vec::new();
-            file.take(MAX_OUTPUT).read_to_end(&mut bytes).map(|_| bytes)
+        let from = if run == Some(present) { from } else { [0; 2] };
+        let paths = STREAMS.map(|name| shared.path("output").join(name));
+        let unsent =
+            |stream: usize| fs::metadata(&paths[stream]).map_or(0, |file| file.len().saturating_sub(from[stream]));
+        let wait = match unsent(0).max(unsent(1)) {
+            0 => OUTPUT_WAIT,
+            1..MAX_OUTPUT => OUTPUT_DELAY,
+            MAX_OUTPUT.. => Duration::ZERO,
         };
-        let parts = [0, 1].map(|stream| read(stream).unwrap_or_default());
-        let is_due = parts.iter().any(|part| !part.is_empty()) || clock::now() - began >= OUTPUT_WAIT;
-        // Otherwise the files may be those of the next task.
-        if is_due && running() == Some(present) {
-            let part = OutputPart { run: present, sizes: parts.each_ref().map(|part| part.len() as u64) };
-            return stream.write_all(&[messages::encode(&Some(part)), parts.concat()].concat());
+        if clock::now() - began >= wait {
+            let parts = [0, 1].map(|stream| read_output(&paths[stream], from[stream]).unwrap_or_default());
+            // Otherwise the files may be those of the next task.
+            if running() == Some(present) {
+                let part = OutputPart { run: present, sizes: parts.each_ref().map(|part| part.len() as u64) };
+                return stream.write_all(&[&messages::encode(&Some(part))[..], &parts[0], &parts[1]].concat());
+            }
         }
         thread::sleep(OUTPUT_INTERVAL);
     }
+}
+
+fn read_output(path: &Path, from: u64) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?;
+    file.seek(SeekFrom::Start(from))?;
+    let mut bytes = Vec::new();
+    file.take(MAX_OUTPUT).read_to_end(&mut bytes).map(|_| bytes)
 }

@@ -15,8 +15,9 @@ use rear_proto::tasks::{Attempt, Brief, Plan, Progress, RESULTS_FOLDER, STOP_GRA
 
 use crate::{
     Settings, clock,
-    folder::{Folder, Listing},
+    folder::Folder,
     journal::Journal,
+    listing::Listing,
     messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat, new_id},
     parcel::Parcel,
     pause::Pause,

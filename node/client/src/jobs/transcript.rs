@@ -16,21 +16,21 @@ pub(super) struct Transcript {
     /// The number of bytes that the current run has produced.
     offset: u64,
     is_in_line: bool,
-    run: Hashing<io::Sink>,
+    /// The digest of the current run; `None` if nothing was sent before it, so that it is `sent`.
+    run: Option<Hashing<io::Sink>>,
     sent: Hashing<io::Sink>,
 }
 
 impl Default for Transcript {
     fn default() -> Self {
-        let hashing = || Hashing::new(io::sink());
-        Self { head: Vec::new(), length: 0, offset: 0, is_in_line: false, run: hashing(), sent: hashing() }
+        Self { head: Vec::new(), length: 0, offset: 0, is_in_line: false, run: None, sent: Hashing::new(io::sink()) }
     }
 }
 
 impl Transcript {
     pub(super) fn begin_run(&mut self) {
         self.offset = 0;
-        self.run = Hashing::new(io::sink());
+        self.run = (self.sent.size() > 0).then(|| Hashing::new(io::sink()));
     }
 
     /// Lets the next run be sent in full.
@@ -57,14 +57,17 @@ impl Transcript {
         self.length += new.len() as u64;
         self.offset += bytes.len() as u64;
         self.is_in_line = unsent.last().map_or(self.is_in_line, |byte| *byte != b'\n');
-        self.run.write_all(bytes)?;
+        if let Some(run) = &mut self.run {
+            run.write_all(bytes)?;
+        }
         self.sent.write_all(&unsent)?;
         Ok(unsent)
     }
 
     /// Returns whether all that was sent equals the output of the last run.
     pub(super) fn finish(self) -> io::Result<bool> {
-        Ok(self.run.finish()? == self.sent.finish()?)
+        let Some(run) = self.run else { return Ok(true) };
+        Ok(run.finish()? == self.sent.finish()?)
     }
 }
 

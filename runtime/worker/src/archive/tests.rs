@@ -83,7 +83,7 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
     unpack(File::open(&archive)?, &folders[2])?;
     for folder in folders {
         assert_eq!(
-            crate::folder::contents(&folder).values().filter(|content| content.modified.is_some()).count(),
+            crate::listing::contents(&folder).values().filter(|content| content.modified.is_some()).count(),
             files.len()
         );
         for (path, name) in &files {

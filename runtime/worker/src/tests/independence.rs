@@ -79,6 +79,53 @@ fn tasks_give_the_same_output_as_in_a_fresh_copy() {
 }
 
 #[test]
+fn each_task_returns_the_files_that_it_changes_in_a_fresh_copy() {
+    // Each file of the input has just a zero.
+    let written = "find . -type f -exec grep -lvx 0 {} +";
+    for (seed, out) in (0..30).zip([".", "**"].into_iter().cycle()) {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let [one, two, three] = [(); 3].map(|()| edits(random));
+        let script = format!("case $TOMBOLO_TASK in 1) {one};; 2) {two};; 3) {three};; esac");
+        let worker = Worker::start_in(with_input(), script.clone());
+        let (mut borrower, _) = worker.connect(brief(&[out]));
+        borrower.plan(&[1, 2, 3], Share::default());
+        for task in 1..=3 {
+            let found = borrower.result().1.into_iter().filter(|(_, content)| content.lines().any(|line| line != "0"));
+            let found =
+                BTreeSet::from_iter(found.filter_map(|(name, _)| Some(name.strip_prefix("files/")?.to_owned())));
+            let expected = locally(&worker.folder.path().join("input/1.tar"), &format!("{script}; {written}"), task);
+            let expected = expected.lines().map(|name| name[2..].to_owned());
+            let expected = BTreeSet::from_iter(expected.filter(|name| out == "." || !name.contains(".hidden")));
+            assert_eq!(found, expected, "seed {seed}, task {task}: {script}");
+        }
+    }
+}
+
+#[test]
+fn restored_files_do_not_come_back_with_the_next_task() {
+    for out in [".", "*", "d/"] {
+        let worker = Worker::start_in(with_input(), "[ {#} = 2 ] || echo {#} >>d/e; chmod 700 d/f".to_owned());
+        let (mut borrower, _) = worker.connect(brief(&[out]));
+        borrower.plan(&[1, 2, 3], Share::default());
+        let found = [(); 3].map(|()| borrower.result().1);
+        assert_eq!(found, [files(&[("files/d/e", "0\n1\n")]), files(&[]), files(&[("files/d/e", "0\n3\n")])], "{out}");
+    }
+}
+
+#[test]
+fn journal_that_alone_has_changed_comes_back_with_its_database() {
+    let setup = Some(r"printf 'SQLite format 3\0%496s' >a.db".to_owned());
+    for out in [".", "*.db"] {
+        let worker = Worker::start_in(with_input(), "echo 1 >a.db-wal".to_owned());
+        let (mut borrower, _) = worker.connect(Brief { setup: setup.clone(), ..brief(&[out]) });
+        borrower.plan(&[1, 2], Share::default());
+        for _ in 0..2 {
+            assert_eq!(Vec::from_iter(borrower.result().1.into_keys()), ["files/a.db", "files/a.db-wal"], "{out}");
+        }
+    }
+}
+
+#[test]
 fn setup_runs_again_only_if_a_task_changes_a_file_that_is_too_large_to_save() {
     for (storage, setups) in [(1 << 30, "1"), (1 << 20, "3")] {
         let worker = Worker::start_in(with_input(), "wc -l <../setups; cat a; wc -c <model; echo >>model".to_owned());
