@@ -5,7 +5,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `listing.rs` | finds the files |
+//! | `listing.rs`, `tally.rs` | finds the files; refuses too many |
 //! | `rules.rs`, `decisions.rs` | decides which of them travel; asks the user about the rest |
 //! | `parts.rs` | divides them |
 //! | `upload.rs`, `digest_cache.rs` | uploads the parts that the node lacks; recognises unchanged ones without reading them |
@@ -19,6 +19,7 @@ pub mod listing;
 pub mod mount;
 pub(crate) mod parts;
 mod rules;
+mod tally;
 pub(crate) mod upload;
 
 use std::path::PathBuf;

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ffi::OsStr,
     fs::{self, Metadata},
     os::unix::fs::MetadataExt as _,
     path::{Component, Path, PathBuf},
@@ -17,6 +16,7 @@ use system::files::Stamp;
 use super::{
     decisions::Undecided,
     rules::{Entry, Rules, Scope, Verdict},
+    tally::Tally,
 };
 use crate::{
     stamps::{Stamps, Symlinks},
@@ -71,6 +71,20 @@ enum Following {
     Permitted(Permitted),
 }
 
+/// What becomes of an entry of a folder.
+struct Decision {
+    verdict: Verdict,
+    /// What is sent in the place of a link.
+    target: Option<PathBuf>,
+    is_folder: bool,
+    /// Whether it is a link that must work at the provider.
+    is_checked: bool,
+}
+
+/// Sorts like a path, but several times faster: its names are each followed by a zero byte.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key(Vec<u8>);
+
 /// Lists sources, one after another.
 pub struct Walk<'a> {
     rules: Rules,
@@ -78,7 +92,7 @@ pub struct Walk<'a> {
     undecided: &'a mut Undecided,
     /// The names that need a decision unless another source has them, each with its source's root and its path below that.
     doubtful: Vec<(PathBuf, PathBuf, PathBuf)>,
-    files: BTreeMap<PathBuf, File>,
+    files: BTreeMap<Key, File>,
     left_out: Vec<PathBuf>,
     /// The links whose targets must arrive too.
     symlinks: Vec<File>,
@@ -95,6 +109,17 @@ impl File {
 
     pub const fn is_symlink(&self) -> bool {
         !self.is_folder && self.stamp.is_none()
+    }
+}
+
+impl Key {
+    fn of(path: &Path) -> Self {
+        let mut bytes = Vec::with_capacity(path.as_os_str().len() + 1);
+        for name in path {
+            bytes.extend_from_slice(name.as_encoded_bytes());
+            bytes.push(0);
+        }
+        Self(bytes)
     }
 }
 
@@ -164,6 +189,7 @@ impl<'a> Walk<'a> {
         }
         if metadata.is_dir() {
             let scope = self.rules.start_at(root)?;
+            self.count(source, root, Path::new(""), scope, &mut Tally::default())?;
             self.add_contents(source, root, Path::new(""), scope)?;
         }
         Ok(())
@@ -181,7 +207,7 @@ impl<'a> Walk<'a> {
     }
 
     fn report_undecided(&mut self) -> std::io::Result<()> {
-        let mut open = self.doubtful.iter().filter(|(name, ..)| !self.files.contains_key(name));
+        let mut open = self.doubtful.iter().filter(|(name, ..)| !self.files.contains_key(&Key::of(name)));
         open.try_for_each(|(_, root, below)| self.undecided.add(root, below))
     }
 
@@ -189,7 +215,7 @@ impl<'a> Walk<'a> {
         self.report_undecided()?;
         self.check_symlinks()?;
         let Self { files, mut left_out, replaced, .. } = self;
-        left_out.retain(|name| !files.contains_key(name));
+        left_out.retain(|name| !files.contains_key(&Key::of(name)));
         left_out.sort();
         let mut notes = Vec::new();
         if let Some(name) = replaced {
@@ -216,9 +242,46 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn add(&mut self, source: &Source, found: &fs::DirEntry, below: &Path, scope: Scope) -> anyhow::Result<()> {
+    /// Refuses a folder with too many files. This is much quicker than listing them, and takes no memory.
+    fn count(
+        &mut self,
+        source: &Source,
+        folder: &Path,
+        below: &Path,
+        scope: Scope,
+        tally: &mut Tally,
+    ) -> anyhow::Result<()> {
+        self.open.push(folder.to_owned());
+        self.rules.enter(&source.root.join(below))?;
+        for entry in fs::read_dir(folder).with_context(|| unreadable(folder))? {
+            let entry = entry.with_context(|| unreadable(folder))?;
+            let below = below.join(entry.file_name());
+            let Decision { verdict: Verdict::Travels(inner), target, is_folder, .. } =
+                self.decide(source, &entry, &below, scope)?
+            else {
+                continue;
+            };
+            if !is_folder {
+                tally.add(&source.name.join(below), self.rules.purpose)?;
+            } else if below.iter().count() <= MAX_DEPTH {
+                if let Some(target) = &target {
+                    self.rules.start_at(target)?;
+                }
+                self.count(source, &target.unwrap_or_else(|| entry.path()), &below, inner, tally)?;
+            }
+        }
+        self.open.pop();
+        Ok(())
+    }
+
+    fn decide(
+        &mut self,
+        source: &Source,
+        found: &fs::DirEntry,
+        below: &Path,
+        scope: Scope,
+    ) -> anyhow::Result<Decision> {
         let real = found.path();
-        let name = source.name.join(below);
         let kind = found.file_type().with_context(|| unreadable(&real))?;
         let is_symlink_kept = self.rules.purpose == Purpose::Packages
             || self.rules.purpose == Purpose::Container && scope == Scope::Installed;
@@ -230,7 +293,15 @@ impl<'a> Walk<'a> {
         let is_result =
             source.results.contains(&real) && !real.ancestors().take(2).any(|path| self.rules.includes(path));
         let entry = Entry { path: &source.root.join(below), real: &real, is_folder };
-        let inner = match if is_special || is_result { Verdict::Stays } else { self.rules.decide(&entry, scope)? } {
+        let verdict = if is_special || is_result { Verdict::Stays } else { self.rules.decide(&entry, scope)? };
+        Ok(Decision { verdict, target, is_folder, is_checked })
+    }
+
+    fn add(&mut self, source: &Source, found: &fs::DirEntry, below: &Path, scope: Scope) -> anyhow::Result<()> {
+        let real = found.path();
+        let name = source.name.join(below);
+        let Decision { verdict, target, is_folder, is_checked } = self.decide(source, found, below, scope)?;
+        let inner = match verdict {
             Verdict::Travels(inner) => inner,
             Verdict::Undecided => {
                 self.doubtful.push((name, source.root.clone(), below.to_owned()));
@@ -287,7 +358,8 @@ impl<'a> Walk<'a> {
 
     /// Refuses links that work here, but wouldn't at the provider.
     fn check_symlinks(&mut self) -> anyhow::Result<()> {
-        let is_sent = |symlink: &&File| self.files.get(&symlink.name).is_some_and(|file| file.path == symlink.path);
+        let is_sent =
+            |symlink: &&File| self.files.get(&Key::of(&symlink.name)).is_some_and(|file| file.path == symlink.path);
         let broken = self.symlinks.iter().filter(is_sent).filter(|symlink| self.resolve(symlink, MAX_HOPS).is_none());
         let broken: Vec<_> = broken.map(|symlink| &symlink.path).collect();
         let Some(symlink) = broken.iter().min() else { return Ok(()) };
@@ -326,7 +398,7 @@ impl<'a> Walk<'a> {
                 Component::Normal(part) => {
                     name.push(part);
                     let (_, file) =
-                        self.files.range(name.clone()..).next().filter(|(path, _)| path.starts_with(&name))?;
+                        self.files.range(Key::of(&name)..).next().filter(|(_, file)| file.name.starts_with(&name))?;
                     if file.name == name && file.is_symlink() {
                         name = self.resolve(file, hops.checked_sub(1)?)?;
                     }
@@ -344,7 +416,8 @@ impl<'a> Walk<'a> {
     }
 
     fn insert(&mut self, file: File, replaces: bool) -> anyhow::Result<()> {
-        match self.files.get(&file.name) {
+        let key = Key::of(&file.name);
+        match self.files.get(&key) {
             Some(known) if known.is_folder && file.is_folder => return Ok(()),
             Some(known) if file.is_symlink() && file.path.canonicalize().is_ok_and(|path| path == known.path) => {
                 return Ok(());
@@ -354,25 +427,12 @@ impl<'a> Walk<'a> {
             Some(known) if known.path != file.path => return Err(clash(known, &file)),
             Some(_) | None => {}
         }
-        self.files.insert(file.name.clone(), file);
+        self.files.insert(key, file);
 
-        let (most, what, remedy) = match self.rules.purpose {
-            Purpose::Input => (
-                worker::archive::MAX_FILES,
-                "the input",
-                "leave some out with .tomboloignore, or send them with --mount",
-            ),
-            Purpose::Mount | Purpose::Container | Purpose::Packages => (
-                rear_proto::folders::MAX_FILES,
-                "the folder",
-                "leave some out with .tomboloignore, or send its subfolders separately",
-            ),
-        };
-        if self.files.len() > most {
-            let tops: Vec<_> = self.files.keys().filter_map(|name| name.iter().next()).collect();
-            let largest = tops.chunk_by(PartialEq::eq).max_by_key(|files| files.len()).filter(|files| files.len() > 1);
-            let folder = largest.map_or(OsStr::new("."), |files| files[0]).display();
-            bail!("{what} has more than {most} files, most of them in {folder}: {remedy}");
+        // Folders count too, and so do the files of other sources.
+        if self.files.len() > self.rules.purpose.max_files() {
+            let mut tally = Tally::default();
+            self.files.values().try_for_each(|file| tally.add(&file.name, self.rules.purpose))?;
         }
         Ok(())
     }

@@ -114,6 +114,15 @@ pub(super) struct Rules {
     tracked: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
 }
 
+impl Purpose {
+    pub(super) const fn max_files(self) -> usize {
+        match self {
+            Self::Input => worker::archive::MAX_FILES,
+            Self::Mount | Self::Container | Self::Packages => rear_proto::folders::MAX_FILES,
+        }
+    }
+}
+
 impl Rules {
     pub(super) const fn new(purpose: Purpose) -> Self {
         Self { purpose, files: BTreeMap::new(), tracked: BTreeMap::new() }

@@ -172,3 +172,31 @@ fn advice_for_a_link_names_the_line_that_following_it_needs() {
     fs::write(project.root.join("exp").join(RULES), "!/data").unwrap();
     assert_eq!(project.sent_by("exp", |undecided| Walk::new(Purpose::Input, true, undecided)), "data/a");
 }
+
+#[test]
+fn keys_sort_like_paths() {
+    let mut paths = ["a.b", "a/b", "a", "a-/c", "a/b/c", "a/b.c", "a b", "ab", "ü/a"].map(Path::new);
+    paths.sort();
+    assert!(paths.is_sorted_by_key(|path| Key::of(path)));
+}
+
+#[test]
+fn too_many_files_are_refused_before_they_are_listed_unless_they_stay_at_home() {
+    let project = Project::new("code/main.py data/0/0 data/1/0");
+    for folder in ["data/0", "data/1"].map(|name| project.root.join(name)) {
+        for number in 1..worker::archive::MAX_FILES / 2 {
+            fs::hard_link(folder.join("0"), folder.join(number.to_string())).unwrap();
+        }
+    }
+    let refused = with_decisions(&Silent, |undecided| {
+        let mut walk = Walk::new(Purpose::Input, false, undecided);
+        let added = walk.add_source(&Source::new(project.root.clone(), PathBuf::new()));
+        assert!(walk.files.is_empty());
+        added
+    });
+    let error = refused.unwrap_err().to_string();
+    assert!(error.starts_with("the input has more than 100000 files, most of them in data:"), "{error}");
+
+    project.ignore("data");
+    assert_eq!(project.sent(""), "code/main.py");
+}
