@@ -1,8 +1,11 @@
 //! The contents of files. They are described in *chunks*, and sent in *blocks*. A file's last block is padded with zeros.
 
+use std::cell::RefCell;
+
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteArray;
 use sha2::{Digest as _, Sha256};
+use zstd::bulk::{Compressor, Decompressor};
 
 use crate::{Error, frames::bounded};
 
@@ -13,6 +16,12 @@ pub(crate) const CHUNK: u64 = BLOCK as u64 * u32::BITS as u64;
 pub(crate) const COMPRESSION: i32 = 1;
 /// The digest of a block of zeros, which needs neither hashing nor disk space.
 const ZEROS: Digest = ByteArray::new([0; 16]);
+
+thread_local! {
+    /// Setting these up takes longer than using them for a small file.
+    static COMPRESSOR: RefCell<Compressor<'static>> = RefCell::default();
+    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+}
 
 pub(crate) type Digest = ByteArray<16>;
 
@@ -91,20 +100,27 @@ impl Blocks {
             fill(offset, block)?;
             *digest = block_digest(block);
         }
-        Ok(Self { mask, digests, compressed: zstd::bulk::compress(&bytes, COMPRESSION)? })
+        Self::compress(digests, mask, &bytes)
     }
 
+    /// Packs some blocks of a chunk that is known to have these digests.
     pub(crate) fn select(digests: Digests, mask: Mask, chunk: &[u8]) -> Result<Self, Error> {
-        Self::pack(digests, mask, |offset, block| {
-            block.copy_from_slice(chunk.get(offset..offset + BLOCK).ok_or(Error::Protocol)?);
-            Ok(())
-        })
+        let blocks = mask.offsets().map(|offset| chunk.get(offset..offset + BLOCK));
+        Self::compress(digests, mask, &blocks.collect::<Option<Vec<_>>>().ok_or(Error::Protocol)?.concat())
+    }
+
+    fn compress(digests: Digests, mask: Mask, bytes: &[u8]) -> Result<Self, Error> {
+        let compressed = COMPRESSOR.with_borrow_mut(|compressor| {
+            compressor.set_compression_level(COMPRESSION)?;
+            compressor.compress(bytes)
+        })?;
+        Ok(Self { mask, digests, compressed })
     }
 
     /// Verifies each block, and passes it to `take` with its offset.
     pub(crate) fn unpack(&self, mut take: impl FnMut(usize, &[u8]) -> Result<(), Error>) -> Result<(), Error> {
         let length = self.mask.count() as usize * BLOCK;
-        let bytes = zstd::bulk::decompress(&self.compressed, length).ok();
+        let bytes = DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(&self.compressed, length)).ok();
         let bytes = bytes.filter(|bytes| bytes.len() == length).ok_or(Error::Protocol)?;
         for (offset, block) in self.mask.offsets().zip(bytes.chunks(BLOCK)) {
             if self.digests.0.get(offset / BLOCK) != Some(&block_digest(block)) {

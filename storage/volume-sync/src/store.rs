@@ -48,12 +48,21 @@ impl Store {
             TryLockError::WouldBlock => Error::Busy,
             TryLockError::Error(error) => error.into(),
         })?;
-        Ok(Self { snapshots, chunks: Chunks { folder: chunks, keep_free, lock: Arc::new(lock) } })
+        Ok(Self { snapshots, chunks: Chunks { folder: chunks, keep_free, lock: Arc::new(lock), are_temporary: false } })
+    }
+
+    /// Opens a store whose snapshot is read straight away. Unless it has data from an earlier attempt, its chunks aren't synced, and
+    /// are only verified when they are read.
+    pub fn temporary(folder: &Path, keep_free: u64) -> Result<Self, Error> {
+        let mut store = Self::open(folder, keep_free)?;
+        store.chunks.are_temporary = fs::read_dir(&store.chunks.folder)?.next().is_none();
+        Ok(store)
     }
 
     /// Opens a store without locking it, only for reading. That fails if the snapshot is removed meanwhile.
     pub fn open_to_read(folder: &Path) -> Result<Self, Error> {
-        let chunks = Chunks { folder: folder.join("chunks"), keep_free: u64::MAX, lock: Arc::new(File::open(folder)?) };
+        let lock = Arc::new(File::open(folder)?);
+        let chunks = Chunks { folder: folder.join("chunks"), keep_free: u64::MAX, lock, are_temporary: false };
         Ok(Self { snapshots: folder.join("snapshots"), chunks })
     }
 
@@ -63,7 +72,7 @@ impl Store {
         Volumes::local(Server { source: Box::new(self.reader(name)), sink: Some(Box::new(sink)) })
     }
 
-    /// Listing this source verifies the whole snapshot, so a damaged one never reaches a sink.
+    /// Listing this source verifies the whole snapshot, so a damaged one never reaches a sink, unless the store is temporary.
     pub fn source(&self, name: &str) -> Volumes {
         Volumes::local(Server { source: Box::new(self.reader(name)), sink: None })
     }

@@ -31,7 +31,7 @@ pub(super) fn temporary() -> anyhow::Result<TempDir> {
 }
 
 pub(super) fn open(folder: &Path) -> anyhow::Result<Store> {
-    Store::open(folder, KEEP_FREE).with_context(|| format!("cannot use {}", folder.display()))
+    Store::temporary(folder, KEEP_FREE).with_context(|| format!("cannot use {}", folder.display()))
 }
 
 /// Says which disk is full, for an error while filling the store in `folder`.

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     fs::{self, File},
-    io,
+    io::{self, BufReader, Write as _},
     path::PathBuf,
     sync::Arc,
 };
@@ -25,6 +25,8 @@ pub(super) struct Chunks {
     pub(super) folder: PathBuf,
     pub(super) keep_free: u64,
     pub(super) lock: Arc<File>,
+    /// Whether this process has written all of them, and needs them only until it ends.
+    pub(super) are_temporary: bool,
 }
 
 /// The start of a chunk's file. Its [`Blocks`] follow.
@@ -62,9 +64,11 @@ impl Chunks {
         let depth = base.as_ref().map_or(0, |base| base.depth + 1);
         let header =
             Header { digests: std::mem::take(&mut blocks.digests), base: base.map(|base| base.digests.id()), depth };
+        let mut bytes = Vec::new();
+        frames::write(&mut bytes, &header)?;
+        frames::write(&mut bytes, &blocks)?;
         let mut file = NamedTempFile::new_in(&self.folder)?;
-        frames::write(&mut file, &header)?;
-        frames::write(&mut file, &blocks)?;
+        file.write_all(&bytes)?;
         let path = self.path(id);
         path.parent().map(fs::create_dir_all).transpose()?;
         file.persist(path).map_err(io::Error::from)?;
@@ -131,10 +135,10 @@ impl Chunks {
         Ok((blocks.digests, chunk))
     }
 
-    fn open(&self, id: Digest) -> Result<(Header, File), Error> {
+    fn open(&self, id: Digest) -> Result<(Header, BufReader<File>), Error> {
         let mut file = match File::open(self.path(id)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::Damaged),
-            opened => opened?,
+            opened => BufReader::new(opened?),
         };
         let header = frames::read::<Header>(&mut file).ok().filter(|header| header.digests.id() == id);
         Ok((header.ok_or(Error::Damaged)?, file))

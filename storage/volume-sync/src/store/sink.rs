@@ -1,6 +1,10 @@
-//! Writes a snapshot. It gets its name only when all of its data has been read back and is on the disk.
+//! Writes a snapshot. Unless the store is temporary, it gets its name only when all of its data has been read back and is on the disk.
 
-use std::{collections::BTreeMap, fs, io, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use tempfile::NamedTempFile;
 
@@ -43,6 +47,16 @@ impl StoreSink {
             }
         }
         Some(())
+    }
+
+    /// Checks every chunk, even after a damaged one, so that the next copy can repair them all.
+    fn verify(&self, snapshot: &Path) -> Result<(), Error> {
+        let mut snapshot = Snapshot::open(snapshot)?;
+        let mut verified = Ok(());
+        while let Some(id) = snapshot.next_chunk()? {
+            verified = verified.and(self.chunks.load_or_discard(id).map(drop));
+        }
+        verified
     }
 
     fn bases(&mut self) -> Result<&mut KnownChunks, Error> {
@@ -101,14 +115,10 @@ impl Sink for StoreSink {
         let drafts = std::mem::take(&mut self.prepared).into_values().collect::<Option<_>>().ok_or(Error::Protocol)?;
         let file = NamedTempFile::new_in(&self.chunks.folder)?;
         Snapshot::write(file.as_file(), drafts)?;
-        let mut snapshot = Snapshot::open(file.path())?;
-        // Check every chunk, even after a damaged one, so that the next copy can repair them all.
-        let mut verified = Ok(());
-        while let Some(id) = snapshot.next_chunk()? {
-            verified = verified.and(self.chunks.load_or_discard(id).map(drop));
+        if !self.chunks.are_temporary {
+            self.verify(file.path())?;
+            system::files::sync_file_system(file.as_file())?;
         }
-        verified?;
-        system::files::sync_file_system(file.as_file())?;
         file.persist(&self.path).map_err(io::Error::from)?;
         Ok(durable::atomic::sync_parent(&self.path)?)
     }

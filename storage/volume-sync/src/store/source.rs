@@ -25,7 +25,9 @@ impl StoreSource {
 impl Source for StoreSource {
     fn list(&mut self) -> Result<Vec<VolumeInfo>, Error> {
         let mut snapshot = Snapshot::open(&self.path)?;
-        while let Some(id) = snapshot.next_chunk()? {
+        while !self.chunks.are_temporary
+            && let Some(id) = snapshot.next_chunk()?
+        {
             self.chunks.load(id)?;
         }
         Ok(snapshot.volumes)

@@ -96,3 +96,20 @@ async fn holes_of_a_backup_are_neither_written_nor_read() {
     fs::File::open(target.path().join("map")).unwrap().read_exact_at(&mut end, 1 << 40).unwrap();
     assert_eq!(&end, b"end");
 }
+
+#[tokio::test]
+async fn damage_in_a_temporary_store_fails_its_archive_and_a_later_attempt_repairs_it() {
+    let [volume, folder] = folders();
+    fs::write(volume.path().join("file"), noise(1, 3000)).unwrap();
+    let store = Store::temporary(folder.path(), 0).unwrap();
+    copy(&local(&volume), &store.sink("a")).await.unwrap();
+    let chunk = paths(&folder.path().join("chunks")).into_iter().find(|path| path.is_file()).unwrap();
+    write_at(&chunk, 1000, b"damage").unwrap();
+    assert_eq!(store.write_tar("a", ONLY, Holes::Zeros, Vec::new()), Err(Error::Damaged));
+    drop(store);
+
+    let store = Store::temporary(folder.path(), 0).unwrap();
+    assert_eq!(copy(&local(&volume), &store.sink("a")).await, Err(Error::Changed));
+    copy(&local(&volume), &store.sink("a")).await.unwrap();
+    store.write_tar("a", ONLY, Holes::Zeros, Vec::new()).unwrap();
+}
