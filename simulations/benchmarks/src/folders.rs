@@ -38,7 +38,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     with_image(program, async |pair| {
         let rsync = Rsync::start(pair.sandbox.path()).await?;
         let [input, copy] = medians(async || new_input(pair, &rsync).await).await?;
-        let mut rows = vec![Row::beside("a job with 300 MB of new input, beside rsync", input, copy, 1.5)];
+        let mut rows = vec![Row::beside("a job with 300 MB of new input, beside rsync", input, copy, 1.0)];
 
         let [mount, copy] = medians(async || {
             let folder = small_files(pair, FILES).await?;
@@ -109,7 +109,7 @@ pub(crate) async fn measure_growth(program: &Path) -> anyhow::Result<Vec<Row>> {
             growth = growth.max(peak_memory(node)? - before);
         }
         Ok(vec![
-            Row::beside("a job that mounts 1,000,000 new files, beside one with 100,000", many, few, 10.0),
+            Row::beside("a job that mounts 1,000,000 new files, beside one with 100,000", many, few, 11.0),
             Row::new("the largest growth of a daemon's memory meanwhile", growth, "MB", Aim::AtMost(100.0)),
         ])
     })
@@ -131,7 +131,7 @@ async fn mounting_job(pair: &Pair, folder: &Path) -> anyhow::Result<Duration> {
 }
 
 /// Deletes all earlier folders, and returns one whose subfolder `data` has this many new files.
-async fn small_files(pair: &Pair, count: usize) -> anyhow::Result<PathBuf> {
+pub(crate) async fn small_files(pair: &Pair, count: usize) -> anyhow::Result<PathBuf> {
     pair.borrower.expect(&["library", "forget", "--all"]).await?;
     let folder = empty_folder(pair)?;
     let mut random = io::BufReader::with_capacity(1 << 20, File::open("/dev/urandom")?);

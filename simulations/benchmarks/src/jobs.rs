@@ -140,7 +140,10 @@ pub(crate) async fn tasks(pair: &Pair, count: usize, task: &[&str]) -> anyhow::R
 pub(crate) async fn job(pair: &Pair, folder: &Path, options: &[&str], task: &[&str]) -> anyhow::Result<Duration> {
     let mut command = pair.borrower.program();
     command.current_dir(folder).env("XDG_CACHE_HOME", pair.sandbox.path());
-    command.args(["job", "run", "--image", IMAGE, "--at-once=2", "--wait=1m"]).args(options);
+    command.args(["job", "run", "--image", IMAGE, "--wait=1m"]).args(options);
+    if !options.iter().any(|option| option.starts_with("--at-once")) {
+        command.arg("--at-once=2");
+    }
     until_quiet().await?;
     let begun = Instant::now();
     output(command.args(["--", BUSYBOX]).args(task)).await?;

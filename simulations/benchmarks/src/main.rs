@@ -12,6 +12,8 @@
 //! | `image.rs` | a large image from the library |
 //! | `jobs.rs`, `hyperqueue_tasks.py` | large input and short tasks; these tasks with HyperQueue |
 //! | `folders.rs`, `rsync.rs` | large inputs and mounts; copying them with rsync |
+//! | `tasks.rs` | the reset after each task; live output |
+//! | `volumes.rs` | exporting and importing a volume |
 //! | `uplink.rs` | a mount for four providers over a laptop's slow link |
 //! | `messages.rs` | LIST_FLAVOURS |
 //! | `stories.rs` | an intent whose workload runs in another domain |
@@ -50,8 +52,10 @@ mod simulator;
 mod start;
 mod stories;
 mod table;
+mod tasks;
 mod tunnel;
 mod uplink;
+mod volumes;
 mod world;
 
 use std::path::PathBuf;
@@ -81,7 +85,10 @@ enum Part {
     /// A transfer between services at two providers.
     Links,
     Jobs,
+    /// A large input for many tasks, and live output.
+    Tasks,
     Folders,
+    Volumes,
     /// A job whose provider has its packages.
     Packages,
     /// A job for four providers over a slow link.
@@ -151,6 +158,8 @@ async fn main() -> anyhow::Result<()> {
             Part::Services => services::measure(&program).await?,
             Part::Links => links::measure(&program).await?,
             Part::Jobs => jobs::measure(&program).await?,
+            Part::Tasks => tasks::measure(&program).await?,
+            Part::Volumes => volumes::measure(&program).await?,
             Part::Folders => folders::measure(&program).await?,
             Part::Packages => folders::measure_packages(&program).await?,
             Part::Uplink => uplink::measure(&program).await?,
