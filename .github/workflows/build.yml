@@ -18,7 +18,7 @@ jobs:
           - { processor: aarch64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
     # The release's image takes its libraries from this system.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
@@ -45,7 +45,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.12"
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: deploy/release
       - run: .ci/smoke dist
       - uses: actions/upload-artifact@v6

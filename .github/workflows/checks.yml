@@ -17,14 +17,14 @@ jobs:
     runs-on: ubuntu-24.04
     # The stages need root on Debian 12, and start container engines, whose folders can't be on an overlay file system.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --cgroupns host --volume /tmp --volume /var/lib/containers
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -442,8 +442,8 @@ fn ended_federations_make_space_for_new_ones() {
         world.now = world.now + Span::secs(1);
         all.push(id);
     }
-    for n in 0..2 {
-        let known: BTreeSet<_> = world.domains[n].governance.federations().map(|(id, _)| id).collect();
+    for domain in &world.domains[..2] {
+        let known: BTreeSet<_> = domain.governance.federations().map(|(id, _)| id).collect();
         assert_eq!(known, all[6..].iter().copied().collect(), "the newest federations are kept");
     }
     // Federations that were never created make space like dissolved ones; active ones stay.

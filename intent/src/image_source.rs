@@ -63,7 +63,7 @@ pub fn unescaped(name: &str) -> String {
 
 /// Podman adds this host to the names of the images that it builds.
 fn without_localhost(image: &str) -> &str {
-    image.strip_prefix("localhost/").unwrap_or(image)
+    image.trim_prefix("localhost/")
 }
 
 /// Returns the library item and revision that correspond to an image's repository and tag.

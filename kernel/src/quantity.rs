@@ -178,7 +178,7 @@ fn parse(text: &str) -> Result<Quantity, &'static str> {
     if text.starts_with('-') {
         return Err("it is negative");
     }
-    let text = text.strip_prefix('+').unwrap_or(text);
+    let text = text.trim_prefix('+');
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, suffix) = text.split_at(end);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

@@ -13,7 +13,7 @@ use tokio::io::AsyncWriteExt as _;
 use tombolo::sandbox::Node;
 
 const OFFER: &str = "name: küste
-characteristics: { architecture: amd64, cpu: 2, memory: 1Gi, pods: 4 }
+characteristics: { architecture: amd64, cpu: 2, memory: 1Gi, pods: \"4\" }
 price: { amount: 0.10, currency: EUR }
 location: { country: NO }
 properties: { tags: [on, 1.10] }

@@ -55,7 +55,7 @@ impl Response {
 impl Client {
     fn with_certificate() -> Self {
         let made = rcgen::generate_simple_self_signed(vec!["gamma".to_owned()]).unwrap();
-        let key = PrivateKeyDer::from_pem_slice(made.key_pair.serialize_pem().as_bytes()).unwrap();
+        let key = PrivateKeyDer::from_pem_slice(made.signing_key.serialize_pem().as_bytes()).unwrap();
         Self { identity: Some((made.cert.der().clone(), key)) }
     }
 

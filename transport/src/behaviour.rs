@@ -1,5 +1,7 @@
 //! Combines the behaviours that run on each connection.
 
+#![expect(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events that can't occur")]
+
 use libp2p::{
     allow_block_list::{self, BlockedPeers},
     connection_limits, dcutr, identify, mdns, ping, relay,

@@ -47,11 +47,11 @@ impl Proxy {
     /// If the URL is malformed, or has another scheme than `http`.
     pub fn new(url: &str, exceptions: &str) -> Result<Self, UnusableProxy> {
         let any = "https://host".parse().map_err(|_| UnusableProxy)?;
-        let found = Matcher::builder().https(url.trim()).build().intercept(&any);
+        let found = Matcher::builder().https(url.trim()).build_lossy().intercept(&any);
         if found.is_none_or(|found| found.uri().scheme_str() != Some("http")) {
             return Err(UnusableProxy);
         }
-        Ok(Self(Arc::new(Matcher::builder().https(url.trim()).no(exceptions).build())))
+        Ok(Self(Arc::new(Matcher::builder().https(url.trim()).no(exceptions).build_lossy())))
     }
 
     /// Returns a connection to an address; `None` if the proxy is not for it.

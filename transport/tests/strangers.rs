@@ -1,5 +1,7 @@
 //! Untrusted peers may send any bytes. Here, libp2p's own request-response sends raw bytes to a node.
 
+#![expect(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events that can't occur")]
+
 use std::{io, time::Duration};
 
 use crate::common::{LONG, Node, TCP, soon};

@@ -1,5 +1,7 @@
 //! Peers that speak another protocol.
 
+#![expect(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events that can't occur")]
+
 use std::time::Duration;
 
 use futures::StreamExt as _;

@@ -79,7 +79,7 @@ impl Operation<'_> {
             // `limit=0` leaves nothing of a list.
             self.response.iter_mut().for_each(|(_, schema)| drop(schema.remove("minItems")));
         }
-        let inside = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+        let inside = route.path.split('/').filter_map(|part| part.strip_circumfix('{', '}'));
         let path = self.path.unwrap_or_default();
         let parameters = inside.enumerate().map(|(at, name)| {
             // A handler takes several parameters as a tuple.

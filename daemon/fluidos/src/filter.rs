@@ -26,7 +26,7 @@ impl Filter {
                 unknown(name, "architecture with [match], and cpu, memory, pods and storage with [match] or [range]")
             };
             // FLUIDOS leaves out the first word in its filters for storage.
-            let (field, test) = name.strip_prefix("filter").unwrap_or(name).split_once("][").ok_or_else(unknown)?;
+            let (field, test) = name.trim_prefix("filter").split_once("][").ok_or_else(unknown)?;
             let field = field.strip_prefix('[').ok_or_else(unknown)?;
             if (field, test) == ("architecture", "match]") {
                 filter.architecture = Some(value.clone());

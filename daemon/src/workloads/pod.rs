@@ -147,7 +147,7 @@ pub(crate) fn pod(
 /// Returns whether an entry of `reach` is a name that a container can look up, or a pattern of names.
 fn is_host_name(entry: &str) -> bool {
     let host = entry.rsplit_once(':').map_or(entry, |(host, _)| host);
-    let name = host.strip_prefix("*.").unwrap_or(host);
+    let name = host.trim_prefix("*.");
     host == "*" || name.contains(|c: char| c.is_ascii_alphabetic()) && !name.contains(['*', ':', '['])
 }
 

@@ -61,8 +61,8 @@ proptest! {
                 Event::Restart(n) => world.restart(n),
                 Event::Advance(seconds) => world.advance(Span::secs(seconds)),
             }
-            for n in 0..6 {
-                let Ok(log) = world.domains[n].governance.chronicle(&id) else { continue };
+            for domain in &world.domains[..6] {
+                let Ok(log) = domain.governance.chronicle(&id) else { continue };
                 for (by, decision) in log.decisions() {
                     let outcome = decision.claimed().unwrap().outcome;
                     prop_assert_eq!(*decided.entry(*by).or_insert(outcome), outcome, "a decision must not change");

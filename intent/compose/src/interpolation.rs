@@ -35,7 +35,7 @@ fn fill(text: &str, lookup: &mut dyn Lookup, depth: usize) -> Result<String, Str
         let (name, after_name) = split_name(after);
         if name.is_empty() {
             filled.push('$');
-            rest = after.strip_prefix('$').unwrap_or(after);
+            rest = after.trim_prefix('$');
         } else {
             filled.push_str(&evaluate(name, lookup, depth)?);
             rest = after_name;

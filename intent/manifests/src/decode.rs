@@ -111,7 +111,7 @@ fn whole(written: &str) -> Option<i64> {
     let digits = written.replace('_', "");
     let (sign, digits) = match digits.strip_prefix('-') {
         Some(digits) => (-1, digits),
-        None => (1, digits.strip_prefix('+').unwrap_or(&digits)),
+        None => (1, digits.trim_prefix('+')),
     };
     let radix = |digits: &str, radix| i64::from_str_radix(digits, radix).ok();
     let number = if let Some(digits) = digits.strip_prefix("0x") {

@@ -38,7 +38,7 @@ pub(crate) fn read(template: &Template, has_gpus: bool) -> Vec<String> {
 /// Returns whether a text is a name or a pattern, with or without a port. Containers can't open addresses.
 pub fn is_entry(entry: &str) -> bool {
     let (host, port) = entry.split_once(':').unwrap_or((entry, "80"));
-    let name = host.strip_prefix("*.").unwrap_or(host);
+    let name = host.trim_prefix("*.");
     let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
     let is_name = is_plain && name.contains(|c: char| c.is_ascii_alphabetic()) && name != NO_HOSTS;
     (host == "*" || is_name) && port.parse::<u16>().is_ok_and(|port| port > 0)

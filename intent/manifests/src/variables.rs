@@ -106,7 +106,7 @@ pub(crate) fn fact(field: &ObjectFieldSelector, at: &At, scope: &mut Scope<'_>) 
         }
     }
     let keyed = |map: &str| {
-        let key = field_path.strip_prefix(map)?.strip_prefix("['")?.strip_suffix("']")?;
+        let key = field_path.strip_prefix(map)?.strip_circumfix("['", "']")?;
         Some(key.trim_matches('"').to_owned())
     };
     let labels = template.labels.iter().chain(&scope.instance.labels);

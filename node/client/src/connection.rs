@@ -286,7 +286,7 @@ impl Client {
         let mut response = self.open(path).await?;
         let cannot = || format!("cannot write {}", file.display());
         // An older file stays until the new one is whole.
-        let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let folder = file.parent().filter(|folder| !folder.is_empty()).unwrap_or(Path::new("."));
         let part = tempfile::NamedTempFile::new_in(folder).with_context(cannot)?;
         let mut target = tokio::fs::File::from_std(part.reopen().with_context(cannot)?);
         let bar = self.reporter.begin(Activity::Transfer {

@@ -142,14 +142,14 @@ impl Delivery {
     }
 
     fn unpack(&mut self, place: &Place, mut entry: Entry<'_>) -> io::Result<()> {
-        let exists = |folder: &&Path| folder.as_os_str().is_empty() || folder.is_dir();
+        let exists = |folder: &&Path| folder.is_empty() || folder.is_dir();
         let folder = place.folder.ancestors().find(exists).ok_or(io::ErrorKind::NotFound)?;
         let missing = place.folder.strip_prefix(folder).map_err(io::Error::other)?;
         let harmless = place.harmless(&entry.kind, self.rules.id, self.home.as_deref());
         let start = missing.join(&place.inner);
         let mut name: PathBuf = start.join(&harmless.name).components().collect();
         let is_folder = entry.kind == Kind::Folder;
-        if is_folder && name.as_os_str().is_empty() {
+        if is_folder && name.is_empty() {
             return Ok(());
         }
         let tree = match self.trees.entry(folder.to_owned()) {
@@ -175,7 +175,7 @@ impl Delivery {
         }
 
         let mut attributes = Attributes::of(&entry);
-        if is_folder && place.name.as_os_str().is_empty() {
+        if is_folder && place.name.is_empty() {
             // Later results must be able to move it.
             attributes.mode = attributes.mode.map(|mode| mode | OWNER);
         }

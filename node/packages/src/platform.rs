@@ -56,7 +56,7 @@ pub(crate) fn check_scripts(prefix: &Path, target: &Target) -> Result<(), Error>
     let mut packages = Vec::new();
     for file in entries(&prefix.join("bin")) {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let Some(package) = name.strip_prefix('.').and_then(|name| name.strip_suffix("-post-link.sh")) else {
+        let Some(package) = name.strip_circumfix('.', "-post-link.sh") else {
             continue;
         };
         let has_worked = target.is_native || fs::read_to_string(&file).is_ok_and(|script| only_writes_text(&script));

@@ -166,7 +166,7 @@ impl Source {
     }
 
     fn of_member(file: &Path, folder: &Path) -> Result<Self, Error> {
-        let shown = file.strip_prefix(".").unwrap_or(file).display().to_string();
+        let shown = file.trim_prefix(".").display().to_string();
         let refusal = |error| Error::Source { shown: shown.clone(), source: Box::new(error) };
         let format = Format::of(file).map_err(refusal)?;
         let installer = format.installer();

@@ -194,7 +194,7 @@ async fn offer(global: &Global, file: &Path) -> anyhow::Result<()> {
     let name = text::shown(file);
     let text = text::read_or_stdin(file, text::DOCUMENT).with_context(|| format!("cannot read {name}"))?;
     // Parse as YAML 1.2, as intents are: 'NO' is a country, not a boolean. Errors don't quote the file.
-    let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
+    let options = serde_saphyr::options! { strict_booleans: true, coerce_quoted_scalars: true, with_snippet: false };
     let read = serde_saphyr::from_str_with_options(&text, options);
     let mut offer: Offer = read.with_context(|| format!("{name} is not a valid offer"))?;
     offer.check().with_context(|| format!("{name} is not a valid offer"))?;

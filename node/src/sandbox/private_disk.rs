@@ -94,7 +94,7 @@ impl PrivateDisk {
     /// Returns the path through which other processes reach a file of the node.
     pub fn host_path(&self, path: &Path) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.pid));
-        root.join(path.strip_prefix("/").unwrap_or(path))
+        root.join(path.trim_prefix("/"))
     }
 
     /// Returns the command prefix that runs a program inside the namespaces.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http_body_util::{BodyExt as _, Full};
 use hyper::{Request, body::Bytes, client::conn::http1};
 use hyper_util::rt::TokioIo;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpStream;
@@ -22,8 +22,7 @@ use tombolo::sandbox::{Node, Sandbox};
 use crate::support::{FAST, text};
 
 pub(super) struct Authority {
-    pub(super) certificate: rcgen::Certificate,
-    key: KeyPair,
+    pub(super) certificate: CertifiedIssuer<'static, KeyPair>,
 }
 
 /// A certificate with its key, and perhaps with that of its authority.
@@ -40,7 +39,7 @@ impl Authority {
         let key = KeyPair::generate().unwrap();
         params.distinguished_name.push(DnType::CommonName, "Authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Self { certificate: params.self_signed(&key).unwrap(), key }
+        Self { certificate: CertifiedIssuer::self_signed(params, key).unwrap() }
     }
 
     /// Issues a certificate with a new key, and without a chain.
@@ -53,7 +52,7 @@ impl Authority {
         params.distinguished_name.push(DnType::CommonName, name);
         change(&mut params);
         let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, &self.certificate, &self.key).unwrap();
+        let certificate = params.signed_by(&key, &self.certificate).unwrap();
         Issued {
             pem: key.serialize_pem() + &certificate.pem(),
             fingerprint: hex::encode(Sha256::digest(certificate.der())),

@@ -59,7 +59,7 @@ impl Shared {
         let own = fs::read_to_string(alpha.dir().join("gateway.pem")).unwrap();
         fs::write(certificates.join("ca.crt"), own.split_inclusive(end).next().unwrap()).unwrap();
         fs::write(certificates.join("client.cert"), made.cert.pem()).unwrap();
-        fs::write(certificates.join("client.key"), made.key_pair.serialize_pem()).unwrap();
+        fs::write(certificates.join("client.key"), made.signing_key.serialize_pem()).unwrap();
         let registry = Registry::of(&alpha).await;
         registry.push_image("1", &layer(sandbox.path())).await;
         let certificates = certificates.to_str().unwrap().to_owned();

@@ -17,7 +17,7 @@ pub fn acceptor() -> (TlsAcceptor, String) {
     let generated = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     let certificate = generated.cert.der().clone();
     let fingerprint = hex::encode(Sha256::digest(certificate.as_ref()));
-    let key = PrivateKeyDer::from_pem_slice(generated.key_pair.serialize_pem().as_bytes()).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(generated.signing_key.serialize_pem().as_bytes()).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     (TlsAcceptor::from(Arc::new(config.with_single_cert(vec![certificate], key).unwrap())), fingerprint)

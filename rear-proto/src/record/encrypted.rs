@@ -5,7 +5,7 @@
 
 use std::{fmt::Display, str::FromStr};
 
-use chacha20poly1305::{AeadInPlace as _, ChaCha20Poly1305, KeyInit as _};
+use chacha20poly1305::{AeadInOut as _, ChaCha20Poly1305, KeyInit as _};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{Record, RecordError, Row, Table, decode};
@@ -29,7 +29,7 @@ pub fn row(signer: &Signer, prefix: &str, key: impl Display, value: &impl Serial
     let mut bytes = serde_json::to_vec(value).ok()?;
     // A nonce that depends on the value never encrypts two different ones, and needs no random numbers.
     let nonce = *signer.derive("nonce of a row", &[key.as_bytes(), &bytes]).first_chunk::<NONCE_BYTES>()?;
-    let tag = cipher(signer, key.as_bytes()).encrypt_in_place_detached(&nonce.into(), &[], &mut bytes).ok()?;
+    let tag = cipher(signer, key.as_bytes()).encrypt_inout_detached(&nonce.into(), &[], (&mut *bytes).into()).ok()?;
     bytes.extend(tag);
     Some(Row::put(Table::Starts, key, &Encrypted { nonce, bytes }))
 }
@@ -61,7 +61,7 @@ pub fn read<K: FromStr, V: DeserializeOwned>(
 fn decrypt(signer: &Signer, row_key: &[u8], Encrypted { nonce, bytes }: Encrypted) -> Option<Vec<u8>> {
     let (value, tag) = bytes.split_last_chunk::<TAG_BYTES>()?;
     let mut json = value.to_vec();
-    cipher(signer, row_key).decrypt_in_place_detached(&nonce.into(), &[], &mut json, tag.into()).ok()?;
+    cipher(signer, row_key).decrypt_inout_detached(&nonce.into(), &[], (&mut *json).into(), tag.into()).ok()?;
     Some(json)
 }
 

@@ -117,7 +117,7 @@ impl Scheme for SimulatedKey {
 /// Hashes the parts, each preceded by its length.
 fn hash(parts: &[&[u8]]) -> [u8; 32] {
     let mut hash = [0; 32];
-    for (key, half) in [0, 1].into_iter().zip(hash.chunks_exact_mut(16)) {
+    for (key, half) in [0, 1].into_iter().zip(hash.as_chunks_mut::<16>().0) {
         let mut hasher = SipHasher13::new_with_keys(key, 0);
         for part in parts {
             hasher.write(&(part.len() as u64).to_le_bytes());

@@ -3,11 +3,14 @@
 use std::{
     fs::{self, Permissions},
     io,
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    os::unix::fs::PermissionsExt as _,
     path::Path,
 };
 
-use walkdir::WalkDir;
+use walkdir::{WalkDir, os::unix::MetadataExt as _};
+
+/// The most folders that a measurement keeps open, however deeply a workload nests them.
+const OPEN_FOLDERS: usize = 16;
 
 /// Removes a folder if it exists, even if it contains read-only folders, which only root could empty as they are.
 ///
@@ -35,7 +38,7 @@ pub fn remove(folder: &Path) -> io::Result<()> {
 
 /// Returns the disk space of a folder, as far as it can be read.
 pub(crate) fn size(folder: &Path) -> u64 {
-    let entries = WalkDir::new(folder).min_depth(1).into_iter().flatten();
+    let entries = WalkDir::new(folder).min_depth(1).max_open(OPEN_FOLDERS).into_iter().flatten();
     entries.filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.blocks() * 512).sum()
 }
 

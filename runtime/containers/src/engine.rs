@@ -338,7 +338,7 @@ impl Engine {
         let seconds = i32::try_from(grace.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
         let options = StopContainerOptionsBuilder::default().t(seconds).build();
         let docker = self.docker.clone().with_timeout(self.docker.timeout().saturating_add(grace));
-        unless_missing(docker.stop_container(name, Some(options)).await)
+        unless_missing(docker.stop_container(name, Some(options)).await.map(drop))
     }
 
     /// Sends a signal to the first process of a container.

@@ -30,7 +30,7 @@ use bollard::Docker;
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
 use bollard::models::{ContainerConfig, ImageConfig, ImageInspect};
-use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
+use bollard::query_parameters::{CreateImageOptionsBuilder, InspectImageOptions, RemoveImageOptions};
 use driver::clock::now;
 use driver::image::{HealthCheck, Login, logins};
 use driver::library::{ArrivingImage, RegistryAccess};
@@ -157,7 +157,12 @@ impl Images {
             if known.unused_since.take().is_some() {
                 self.save(&pulled);
             }
-        } else if self.docker.inspect_image(image).await.is_err_and(|error| is_missing(&error)) {
+        } else if self
+            .docker
+            .inspect_image(image, None::<InspectImageOptions>)
+            .await
+            .is_err_and(|error| is_missing(&error))
+        {
             pulled.insert(image.to_owned(), Pulled { users: 1, ..Pulled::default() });
             self.save(&pulled);
         }
@@ -234,7 +239,7 @@ impl Images {
 
     /// Returns an image that has just arrived, unless it has taken the last room: its unpacked size is unknown before.
     async fn accept(&self, image: &str, is_new: bool, owner: Option<&str>) -> Result<Image, Error> {
-        let found = Image::from(self.docker.inspect_image(image).await?);
+        let found = Image::from(self.docker.inspect_image(image, None::<InspectImageOptions>).await?);
         self.note(image, &found.id, owner).await;
         if is_new && let Err(error) = self.make_room(1).await {
             self.docker.remove_image(image, None::<RemoveImageOptions>, None).await?;
@@ -333,7 +338,7 @@ impl Images {
 
     /// Returns an image that is there.
     pub(super) async fn find(&self, image: &str) -> Result<Option<Image>, Error> {
-        match self.docker.inspect_image(&name_in_engine(image)).await {
+        match self.docker.inspect_image(&name_in_engine(image), None::<InspectImageOptions>).await {
             Ok(found) => Ok(Some(found.into())),
             Err(error) if is_missing(&error) => Ok(None),
             Err(error) => Err(error),
@@ -552,7 +557,7 @@ pub fn image_ids(references: Vec<String>) -> BoxFuture<'static, Option<Vec<Strin
         let docker = client(&find_engine().ok()?).ok()?;
         let mut ids = Vec::new();
         for reference in references {
-            ids.push(docker.inspect_image(&reference).await.ok()?.id?);
+            ids.push(docker.inspect_image(&reference, None::<InspectImageOptions>).await.ok()?.id?);
         }
         Some(ids)
     })

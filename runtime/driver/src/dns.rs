@@ -39,7 +39,7 @@ impl MissedHosts {
         let question = query.queries.first().filter(|question| plain(&question.name) == REFUSED_HOSTS_NAME)?;
         let mut answer = Message::response(query.metadata.id, query.metadata.op_code);
         for host in &self.0 {
-            let text = RData::TXT(TXT::new(vec![host.clone()]));
+            let text = RData::TXT(TXT::try_new([host.as_bytes()].into_iter()).ok()?);
             answer.add_answer(Record::from_rdata(question.name.clone(), 0, text));
         }
         answer.add_query(question.clone());

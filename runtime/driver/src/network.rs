@@ -124,7 +124,7 @@ impl Network for Isolated {
 impl Names {
     /// Returns the name that a form belongs to. A trailing dot only marks a complete name.
     pub fn find(&self, form: &str) -> Option<&Name> {
-        let form = form.strip_suffix('.').unwrap_or(form);
+        let form = form.trim_suffix('.');
         self.0.iter().find(|name| name.forms.iter().any(|known| known.eq_ignore_ascii_case(form)))
     }
 }

@@ -59,7 +59,7 @@ impl Variables {
                 rest = after;
             } else {
                 expanded.push('$');
-                rest = rest.strip_prefix('$').unwrap_or(rest);
+                rest = rest.trim_prefix('$');
             }
         }
         Ok(expanded + rest)

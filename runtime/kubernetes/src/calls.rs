@@ -76,7 +76,7 @@ impl Cluster {
         let status = response.status();
         let is_wanted = |(name, value): (&HeaderName, &HeaderValue)| {
             let is_upgrade = Upgrade::HEADERS.contains(&name.as_str());
-            Some((name.to_string(), value.to_str().ok()?.to_owned())).filter(|_| is_upgrade)
+            is_upgrade.then_some((name.to_string(), value.to_str().ok()?.to_owned()))
         };
         let headers = response.headers().iter().filter_map(is_wanted).collect();
         let answer = PodAnswer { status: status.as_u16(), headers };

@@ -104,5 +104,5 @@ pub(super) fn is_gpu(resource: &str) -> bool {
 /// Returns the vendor of a resource, or of a driver for dynamic allocation.
 pub(super) fn vendor(name: &str) -> Option<Vendor> {
     let domain = name.split('/').next()?;
-    domain.strip_prefix("gpu.").unwrap_or(domain).strip_suffix(".com")?.parse().ok()
+    domain.trim_prefix("gpu.").strip_suffix(".com")?.parse().ok()
 }

@@ -68,7 +68,7 @@ impl Objects {
             objects.secrets.push(secret(format!("{name}-values"), values, None)?);
         }
         let group = |id: &u32| i64::from(*id);
-        let worker_group = Some(worker::VOLUME_GROUP).filter(|_| spec.pod.has_worker() && spec.pod.fs_group.is_none());
+        let worker_group = (spec.pod.has_worker() && spec.pod.fs_group.is_none()).then_some(worker::VOLUME_GROUP);
         objects.pod = PodObject {
             metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
             spec: Some(PodObjectSpec {

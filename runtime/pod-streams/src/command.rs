@@ -143,8 +143,8 @@ async fn receive(
     to_program: mpsc::Sender<Bytes>,
     to_terminal: watch::Sender<Option<Size>>,
 ) {
-    let mut to_program = Some(to_program).filter(|_| stdin.is_some());
-    let to_terminal = Some(to_terminal).filter(|_| resize.is_some());
+    let mut to_program = stdin.is_some().then_some(to_program);
+    let to_terminal = resize.is_some().then_some(to_terminal);
     while let Some(arrival) = connection.incoming.recv().await {
         match arrival {
             Arrival::Data(stream, bytes) if Some(stream) == stdin => {

@@ -31,7 +31,7 @@ where
     let mut streams = Streams::default();
     let mut tasks = JoinSet::new();
     // A WebSocket has one connection for each port, and only its own end tells the client that they have ended.
-    let mut left = Some(ports.len()).filter(|_| accepted.transport != Transport::Spdy);
+    let mut left = (accepted.transport != Transport::Spdy).then_some(ports.len());
     loop {
         let arrival = tokio::select! {
             arrival = connection.incoming.recv() => arrival,

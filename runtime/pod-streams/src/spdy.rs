@@ -53,7 +53,7 @@ impl<R: AsyncRead + Send + Unpin> Reader<R> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let left = left - piece.len();
-        self.data = Some((stream, left, is_last)).filter(|_| left > 0);
+        self.data = (left > 0).then_some((stream, left, is_last));
         if left == 0 && is_last {
             self.ended = Some(stream);
         }
@@ -74,7 +74,7 @@ impl<R: AsyncRead + Send + Unpin> Reader<R> {
         match kind {
             OPEN => {
                 answer(&self.answers, Piece::Accept(stream)).await;
-                self.ended = Some(stream).filter(|_| flags & LAST != 0);
+                self.ended = (flags & LAST != 0).then_some(stream);
                 Ok(Some(Arrival::Opened(stream, kind_of(headers)?)))
             }
             HEADERS if flags & LAST != 0 => Ok(Some(Arrival::Ended(stream))),

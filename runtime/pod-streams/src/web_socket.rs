@@ -29,7 +29,7 @@ pub(crate) type Channel = (StreamKind, Option<Bytes>);
 pub(crate) fn command_channels() -> Vec<Channel> {
     let kind = |role: &str| StreamKind { role: role.to_owned(), ..StreamKind::default() };
     // The empty message tells clients that the connection works.
-    let first = |role: &str| Some(Bytes::new()).filter(|_| role == "stdout");
+    let first = |role: &str| (role == "stdout").then_some(Bytes::new());
     ["stdin", "stdout", "stderr", "error", "resize"].map(|role| (kind(role), first(role))).into()
 }
 

@@ -85,7 +85,7 @@ impl Handles {
         let mut handles = 0;
         let mut files = 0;
         let mut bytes = 0;
-        for entry in self.table.iter_mut() {
+        for entry in self.table.iter().map(|(_, entry)| entry.entry()) {
             handles += 1;
             // By far the most frequent type; it costs no more than the handle itself.
             if (*entry).type_id() != TypeId::of::<DynPollable>() {

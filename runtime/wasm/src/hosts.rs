@@ -107,7 +107,7 @@ fn split(entry: &str) -> (&str, Option<u16>) {
 
 /// Normalises a name for comparisons. A trailing dot only marks it as fully qualified.
 fn plain(name: &str) -> String {
-    name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
+    name.trim_suffix('.').to_ascii_lowercase()
 }
 
 impl fmt::Display for HostPattern {

@@ -12,6 +12,8 @@ use std::time::Duration;
 use driver::spec::Digest;
 use walkdir::WalkDir;
 
+/// The most folders that a measurement keeps open, however deeply a workload nests them.
+const OPEN_FOLDERS: usize = 16;
 /// Disk space of the smallest file or directory.
 const BLOCK: u64 = 4096;
 /// Interval between two measurements.
@@ -88,9 +90,9 @@ fn remove_now(path: &Path) -> io::Result<()> {
 /// Returns the disk space of everything below a directory, without following links.
 fn size(directory: &Path) -> io::Result<u64> {
     let mut total = removed_but_open(directory)?;
-    for entry in WalkDir::new(directory).min_depth(1) {
+    for entry in WalkDir::new(directory).min_depth(1).max_open(OPEN_FOLDERS) {
         match entry.and_then(|entry| entry.metadata()).map_err(io::Error::from) {
-            Ok(metadata) => total += taken(&metadata),
+            Ok(metadata) => total += taken(metadata.len()),
             // A workload that keeps removing files must not spoil the measurement of its others.
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {}
             Err(error) => return Err(error),
@@ -99,14 +101,14 @@ fn size(directory: &Path) -> io::Result<u64> {
     Ok(total)
 }
 
-fn taken(metadata: &std::fs::Metadata) -> u64 {
-    metadata.len().max(1).next_multiple_of(BLOCK)
+fn taken(length: u64) -> u64 {
+    length.max(1).next_multiple_of(BLOCK)
 }
 
 /// Returns the disk space of deleted files below a directory that are still open. They use space until closed, but no
 /// directory lists them. Only Linux reports them.
 fn removed_but_open(directory: &Path) -> io::Result<u64> {
-    Ok(system::files::deleted_but_open(directory)?.iter().map(taken).sum())
+    Ok(system::files::deleted_but_open(directory)?.iter().map(|file| taken(file.len())).sum())
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {

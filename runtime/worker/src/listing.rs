@@ -51,7 +51,7 @@ pub(crate) fn contents(folder: &Path) -> Listing {
 pub(crate) fn of_parts(root: &Path, parts: &BTreeSet<PathBuf>, is_skipped: &dyn Fn(&Path) -> bool) -> Listing {
     let is_entered = |folder: &Path| {
         let path = root.join(folder);
-        folder.as_os_str().is_empty() || path.symlink_metadata().is_ok_and(|it| it.is_dir()) && !is_skipped(&path)
+        folder.is_empty() || path.symlink_metadata().is_ok_and(|it| it.is_dir()) && !is_skipped(&path)
     };
     let mut entered = BTreeMap::new();
     let mut found = Vec::new();
@@ -61,7 +61,7 @@ pub(crate) fn of_parts(root: &Path, parts: &BTreeSet<PathBuf>, is_skipped: &dyn 
             continue;
         }
         previous = Some(part);
-        if part.as_os_str().is_empty() {
+        if part.is_empty() {
             find_inside(root, part, is_skipped, &mut found);
         } else if part.ancestors().skip(1).all(|above| *entered.entry(above).or_insert_with(|| is_entered(above)))
             && let Ok(metadata) = root.join(part).symlink_metadata()

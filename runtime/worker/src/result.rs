@@ -131,7 +131,7 @@ fn keep_fitting(items: &mut Vec<Item>, mut room: u64) -> Vec<PathBuf> {
     ranked.retain(|item| room.checked_sub(item.size.saturating_add(HEADERS)).map(|left| room = left).is_none());
     let others: BTreeSet<_> = ranked.into_iter().map(|item| item.name.clone()).collect();
     items.retain(|item| !others.contains(&item.name));
-    others.iter().map(|name| name.strip_prefix(FILES).unwrap_or(name).to_owned()).collect()
+    others.iter().map(|name| name.trim_prefix(FILES).to_owned()).collect()
 }
 
 pub(crate) fn name_some(paths: &[PathBuf]) -> Option<String> {

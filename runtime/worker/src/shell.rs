@@ -29,7 +29,7 @@ impl Delimiter {
     /// Reads the text after `<<`.
     fn read(text: &str) -> Self {
         let mut found = Self { word: String::new(), is_quoted: false, strips_tabs: text.starts_with('-') };
-        let mut letters = text.strip_prefix('-').unwrap_or(text).trim_start().chars();
+        let mut letters = text.trim_prefix('-').trim_start().chars();
         let mut quote = None;
         while let Some(letter) = letters.next() {
             found.is_quoted |= matches!(letter, '\'' | '"' | '\\');

@@ -60,7 +60,7 @@ impl Values {
     /// Returns the [paths](Self::paths) of all tasks, except the working folder itself.
     pub fn all_paths(&self) -> BTreeSet<PathBuf> {
         let paths = self.lists.iter().flat_map(|list| &list.values).filter_map(|value| as_path(value));
-        paths.filter(|path| !path.as_os_str().is_empty()).collect()
+        paths.filter(|path| !path.is_empty()).collect()
     }
 
     /// Returns the value of each list for a task, with the name of the list.

@@ -12,7 +12,7 @@ const BLOCK: usize = 512;
 pub(crate) fn entries(bytes: &[u8]) {
     let mut bytes = bytes.to_vec();
     // A fuzzer would hardly ever guess the checksum of a header.
-    for block in bytes.chunks_exact_mut(BLOCK).filter(|block| block[257..].starts_with(b"ustar")) {
+    for block in bytes.as_chunks_mut::<BLOCK>().0.iter_mut().filter(|block| block[257..].starts_with(b"ustar")) {
         let mut header = tar::Header::from_byte_slice(block).clone();
         header.set_cksum();
         block.copy_from_slice(header.as_bytes());

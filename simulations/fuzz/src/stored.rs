@@ -66,7 +66,7 @@ fn damaged(folder: &Path, rest: &[u8]) {
         }
     }
     let mut file = fs::read(folder.join(LEDGER)).unwrap_or_default();
-    for change in rest.chunks_exact(3).take(16) {
+    for change in rest.as_chunks::<3>().0.iter().take(16) {
         let at = usize::from(u16::from_le_bytes([change[0], change[1]]));
         match file.len() {
             0 => {}

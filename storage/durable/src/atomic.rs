@@ -52,7 +52,7 @@ pub fn remove(path: &Path) -> io::Result<()> {
 /// Creates a directory and its missing parents, and syncs them to disk.
 pub fn make_directory(path: &Path) -> io::Result<()> {
     let mut missing = Vec::new();
-    for directory in path.ancestors().filter(|directory| !directory.as_os_str().is_empty()) {
+    for directory in path.ancestors().filter(|directory| !directory.is_empty()) {
         if directory.try_exists()? {
             break;
         }
@@ -64,7 +64,7 @@ pub fn make_directory(path: &Path) -> io::Result<()> {
 
 /// Syncs the directory that contains `path`.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent = path.parent().filter(|parent| !parent.is_empty()).unwrap_or(Path::new("."));
     match File::open(parent) {
         // A directory can be writable but not readable; then there is no way to sync it.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),

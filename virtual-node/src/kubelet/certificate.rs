@@ -58,7 +58,7 @@ impl Certificate {
     pub(super) fn new(address: IpAddr) -> io::Result<Arc<Self>> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let made = rcgen::generate_simple_self_signed([address.to_string()]).map_err(io::Error::other)?;
-        let current = certified(vec![made.cert.der().clone()], &made.key_pair, &provider)?;
+        let current = certified(vec![made.cert.der().clone()], &made.signing_key, &provider)?;
         Ok(Arc::new(Self { address, provider, current: RwLock::new(Arc::new(current)) }))
     }
 

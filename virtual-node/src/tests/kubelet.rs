@@ -6,7 +6,7 @@ use http_body_util::{BodyExt as _, Empty};
 use hyper::{Request, Response, body::Bytes, body::Incoming, client::conn::http1, http::request, upgrade};
 use hyper_util::rt::TokioIo;
 use memory_cluster::{ADMIN, Fault, GUEST, without_time};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rear_proto::pod::{LogLines, PodAction, Streams};
 use serde_json::json;
 use tokio::{
@@ -199,10 +199,10 @@ fn certificates() -> (String, Identity) {
     let key = KeyPair::generate().unwrap();
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = authority.self_signed(&authority_key).unwrap();
+    let authority = CertifiedIssuer::self_signed(authority, authority_key).unwrap();
     let mut user = CertificateParams::default();
     user.distinguished_name.push(DnType::CommonName, ADMIN);
-    let certificate = user.signed_by(&key, &authority, &authority_key).unwrap();
+    let certificate = user.signed_by(&key, &authority).unwrap();
     let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
     (authority.pem(), (certificate.der().clone(), key))
 }

@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) async fn run(program: &Path, contract: ContractId) -> Result<String, String> {
     let mut command = Command::new(program);
     command.arg(contract.to_string()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-    if let Some(folder) = program.parent().filter(|folder| !folder.as_os_str().is_empty()) {
+    if let Some(folder) = program.parent().filter(|folder| !folder.is_empty()) {
         command.current_dir(folder);
     }
     // A group of its own, to end also the programs that it has started.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 #[must_use]
 pub fn expand(path: &Path) -> PathBuf {
     match (path.strip_prefix("~"), std::env::home_dir()) {
-        (Ok(rest), Some(home)) if rest.as_os_str().is_empty() => home,
+        (Ok(rest), Some(home)) if rest.is_empty() => home,
         (Ok(rest), Some(home)) => home.join(rest),
         (Ok(_) | Err(_), _) => path.to_owned(),
     }

@@ -58,7 +58,7 @@ impl Identity {
                 Some(last) => last,
                 None => {
                     let made = rcgen::generate_simple_self_signed(names).context("cannot create a certificate")?;
-                    let text = format!("{}{}", made.cert.pem(), made.key_pair.serialize_pem());
+                    let text = format!("{}{}", made.cert.pem(), made.signing_key.serialize_pem());
                     data.write_private(&path, text.as_bytes())?;
                     read(text.as_bytes())?
                 }

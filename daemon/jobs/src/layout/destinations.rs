@@ -87,7 +87,7 @@ impl Destinations {
 
     /// Returns the positions of the outputs that an entry counts for. Named folders exist before the task, so they don't count.
     pub fn matching(&self, path: &Path, is_folder: bool) -> impl Iterator<Item = usize> {
-        let counts = move |below: &Path| !is_folder || !below.as_os_str().is_empty();
+        let counts = move |below: &Path| !is_folder || !below.is_empty();
         self.outs
             .iter()
             .zip(0..)

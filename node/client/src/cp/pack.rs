@@ -51,7 +51,7 @@ pub(super) fn list(source: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) 
                 leave_out(&path, "it is a special file, such as a socket, pipe or device");
                 return Ok(());
             }
-            entries.extend((!name.as_os_str().is_empty()).then(|| (path.clone(), name.clone())));
+            entries.extend((!name.is_empty()).then(|| (path.clone(), name.clone())));
             Ok(())
         };
         unless_removed(visit()).with_context(|| format!("cannot read {}", path.display()))?;

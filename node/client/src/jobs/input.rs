@@ -58,7 +58,7 @@ impl Sources {
     /// Returns the folder that becomes the working folder, or else `base`.
     pub(super) fn project(&self, base: &Path) -> PathBuf {
         let mut sources = self.paths.iter().filter_map(|written| read_source(base, written, &[]).ok());
-        let whole = sources.find(|source| source.name.as_os_str().is_empty());
+        let whole = sources.find(|source| source.name.is_empty());
         whole.map_or_else(|| Path::new(".").join(base), |source| source.root)
     }
 
@@ -110,7 +110,7 @@ fn read_source(base: &Path, written: &Path, out: &[Out]) -> anyhow::Result<Sourc
                     written.display()
                 )
             })?;
-            let is_parent = !is_folder && (target.ends_with(b"/") || name.as_os_str().is_empty());
+            let is_parent = !is_folder && (target.ends_with(b"/") || name.is_empty());
             if is_parent { name.join(file_name) } else { name }
         }
     };

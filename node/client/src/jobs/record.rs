@@ -54,7 +54,7 @@ pub async fn of_mount(client: &Client, mount: &LocalMount, salt: &str) -> anyhow
 pub fn portable(path: &Path) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     let inside = path.strip_prefix(here).unwrap_or(path);
-    if inside.as_os_str().is_empty() { ".".to_owned() } else { inside.display().to_string() }
+    if inside.is_empty() { ".".to_owned() } else { inside.display().to_string() }
 }
 
 /// Returns the commit of the repository that has a folder. A file that Git neither tracks nor ignores only makes it dirty if it is

@@ -71,5 +71,5 @@ impl Manifest {
 
 /// Returns a digest without its algorithm.
 pub(super) fn digits(digest: &str) -> &str {
-    digest.strip_prefix("sha256:").unwrap_or(digest)
+    digest.trim_prefix("sha256:")
 }

@@ -53,7 +53,7 @@ impl Undecided {
         let (file, name) = match path.strip_prefix(&here) {
             _ if is_writable => (own, below),
             Ok(inner) => (here.join(RULES), inner),
-            Err(_) => (here.join(RULES), path.strip_prefix("/").unwrap_or(&path)),
+            Err(_) => (here.join(RULES), path.trim_prefix("/")),
         };
         self.patterns.entry(file).or_default().insert(pattern(name));
         self.paths.insert(path.strip_prefix(&here).unwrap_or(&path).to_owned());

@@ -184,7 +184,7 @@ impl<'a> Walk<'a> {
     pub fn add_source(&mut self, source: &Source) -> anyhow::Result<()> {
         let root = &source.root;
         let metadata = fs::metadata(root).with_context(|| format!("cannot read {}", root.display()))?;
-        if !source.name.as_os_str().is_empty() {
+        if !source.name.is_empty() {
             self.insert(File::new(root.clone(), source.name.clone(), &metadata), source.replaces)?;
         }
         if metadata.is_dir() {

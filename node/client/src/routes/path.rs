@@ -67,7 +67,7 @@ impl ApiPath {
         let mut names = self.names.iter();
         let mut segments = Vec::new();
         for segment in self.pattern.split('/').skip(1) {
-            segments.push(match segment.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
+            segments.push(match segment.strip_circumfix('{', '}') {
                 Some(argument) => segment_of(argument, names.next().map_or("", String::as_str))?,
                 None => segment,
             });

@@ -50,7 +50,7 @@ impl Global {
         let own = self.own_data_dir();
         // `sudo` without a node of root's own means that of the system.
         let is_chosen = self.data_dir.is_some() || own.has_node().unwrap_or(true);
-        let of_system = Some(DataDir::new(system::DATA)).filter(|_| !is_chosen);
+        let of_system = (!is_chosen).then_some(DataDir::new(system::DATA));
         of_system.filter(|data| data.has_node().unwrap_or(false)).unwrap_or(own)
     }
 
@@ -64,7 +64,7 @@ impl Global {
         let shared = Path::new(system::SHARED);
         let is_free = self.has_no_node() && self.fallback_api().is_none();
         // Others than members of the group can't look into it; they learn how to join.
-        Some(shared).filter(|_| is_free && shared.join(system::ADDRESS).try_exists().unwrap_or(true))
+        (is_free && shared.join(system::ADDRESS).try_exists().unwrap_or(true)).then_some(shared)
     }
 
     /// Returns whether commands of this user mean the system's node, whose service may be stopped.

@@ -81,12 +81,12 @@ impl FromStr for PortOption {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (text, protocol) = match text.strip_suffix("/udp") {
             Some(text) => (text, Some("udp")),
-            None => (text.strip_suffix("/tcp").unwrap_or(text), None),
+            None => (text.trim_suffix("/tcp"), None),
         };
         let number = |text: &str| {
             text.parse().ok().filter(|port| *port > 0).ok_or("use PORT or LOCAL:PORT with numbers from 1 to 65535")
         };
-        let ports = text.strip_prefix("127.0.0.1:").unwrap_or(text);
+        let ports = text.trim_prefix("127.0.0.1:");
         if ports.matches(':').count() > 1 {
             return Err("leave out the address; to let other machines connect, run `tombolo port open` afterwards");
         }

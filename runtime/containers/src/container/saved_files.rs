@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bollard::errors::Error;
 use bollard::models::ContainerConfig;
-use bollard::query_parameters::{CommitContainerOptionsBuilder, RemoveImageOptions};
+use bollard::query_parameters::{CommitContainerOptionsBuilder, InspectImageOptions, RemoveImageOptions};
 use durable::atomic::{remove, sync_parent};
 use serde::{Deserialize, Serialize};
 
@@ -63,7 +63,7 @@ impl Engine {
         if self.saved(name).is_none() {
             return Ok(None);
         }
-        match self.docker.inspect_image(&image_name(name)).await {
+        match self.docker.inspect_image(&image_name(name), None::<InspectImageOptions>).await {
             Err(error) if is_missing(&error) => Ok(None),
             found => Ok(found?.id),
         }

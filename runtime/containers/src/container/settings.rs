@@ -10,7 +10,7 @@ use bollard::models::{
     ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, MountBindOptions, MountType, MountVolumeOptions,
     ResourcesUlimits,
 };
-use bollard::query_parameters::CreateImageOptionsBuilder;
+use bollard::query_parameters::{CreateImageOptionsBuilder, InspectImageOptions};
 use driver::data::{DataOptions, Lifetimes};
 use driver::pod::{PodSpec, capabilities};
 use driver::program::{self, WORKER_ARGS};
@@ -88,7 +88,7 @@ pub(crate) struct ContainerPlan<'a> {
 impl Engine {
     /// Creates the image without files, unless it exists.
     pub(crate) async fn create_empty_image(&self) -> Result<(), Error> {
-        if self.docker.inspect_image(EMPTY_IMAGE).await.is_err() {
+        if self.docker.inspect_image(EMPTY_IMAGE, None::<InspectImageOptions>).await.is_err() {
             let options = CreateImageOptionsBuilder::default().from_src("-").repo(EMPTY_IMAGE).build();
             let archive = bollard::body_full(EMPTY_ARCHIVE.to_vec().into());
             self.docker.create_image(Some(options), Some(archive), None).try_for_each(|_| async { Ok(()) }).await?;

@@ -78,7 +78,7 @@ impl Priority {
         let mut states = self.0.subscribe();
         // A container that starts again, or is adopted, has the weight that it was last given.
         let found = workload.engine.inspect(name).await.ok().and_then(|found| found.host_config?.cpu_shares);
-        let mut applied = Some(Weight::Fair).filter(|_| found == workload.engine.weights(Weight::Fair, *limits).0);
+        let mut applied = (found == workload.engine.weights(Weight::Fair, *limits).0).then_some(Weight::Fair);
         let mut failures = 0_u64;
         loop {
             let wanted = states.wait_for(|state| Some(state.weight()) != applied).await.ok()?.weight();

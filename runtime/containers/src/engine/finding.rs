@@ -3,19 +3,20 @@
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use std::{env, fmt, io};
 
+use bollard::Docker;
 use bollard::errors::Error;
 use bollard::models::SystemInfo;
-use bollard::{API_DEFAULT_VERSION, Docker};
 use futures::future::BoxFuture;
 
 use super::errors::message;
 use super::responses::read;
 use crate::EngineError;
 
-/// Timeout for one call, in seconds. Pulls are streams, to which it doesn't apply.
-const CALL_TIMEOUT: u64 = 120;
+/// Timeout for one call. Pulls are streams, to which it doesn't apply.
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Why an engine can't run containers of this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,13 +83,15 @@ pub fn open_engine(socket: &Path) -> Result<(), EngineProblem> {
 
 /// Connects to the engine behind a Unix socket.
 pub(crate) async fn connect(socket: &Path) -> Result<Docker, Error> {
-    client(socket)?.negotiate_version().await
+    let docker = client(socket)?;
+    docker.version().await?;
+    Ok(docker)
 }
 
 /// Returns a client without asking for the engine's version, for which Docker starts two programs. Its paths name no version, so
 /// it suits only calls that all versions answer alike.
 pub(crate) fn client(socket: &Path) -> Result<Docker, Error> {
-    Docker::connect_with_unix(&socket.to_string_lossy(), CALL_TIMEOUT, API_DEFAULT_VERSION)
+    Ok(Docker::connect_with_host(&format!("unix://{}", socket.display()))?.with_timeout(CALL_TIMEOUT))
 }
 
 /// Returns a [`client`] for a socket that is found later. Its calls fail until then.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bollard::errors::Error;
-use bollard::query_parameters::{InspectContainerOptions, RemoveImageOptions};
+use bollard::query_parameters::{InspectContainerOptions, InspectImageOptions, RemoveImageOptions};
 use driver::data::Deletion;
 use futures::future::{BoxFuture, try_join_all};
 
@@ -107,7 +107,7 @@ impl Engine {
                     own.push(name.clone());
                 } else if self
                     .docker
-                    .inspect_image(&id)
+                    .inspect_image(&id, None::<InspectImageOptions>)
                     .await
                     .is_ok_and(|image| image.repo_tags.unwrap_or_default().is_empty())
                 {

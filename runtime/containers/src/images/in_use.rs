@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use bollard::errors::Error;
 use bollard::query_parameters::{
-    ListContainersOptionsBuilder, ListImagesOptionsBuilder, RemoveImageOptions, TagImageOptionsBuilder,
+    InspectImageOptions, ListContainersOptionsBuilder, ListImagesOptionsBuilder, RemoveImageOptions,
+    TagImageOptionsBuilder,
 };
 use driver::clock::now;
 
@@ -38,7 +39,7 @@ impl Engine {
     async fn add_own_tag(&self, id: &str) -> Result<(), Error> {
         let repository = self.own_repository();
         let tag = id.trim_start_matches("sha256:");
-        let names = self.docker.inspect_image(id).await?.repo_tags.unwrap_or_default();
+        let names = self.docker.inspect_image(id, None::<InspectImageOptions>).await?.repo_tags.unwrap_or_default();
         // No build can take a tag from an image without any, but removing the node's tag would delete it.
         if names.is_empty() || names.contains(&format!("{repository}:{tag}")) {
             return Ok(());

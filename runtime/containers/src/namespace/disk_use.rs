@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
-use walkdir::WalkDir;
+use walkdir::{WalkDir, os::unix::MetadataExt as _};
 
+/// The most folders that a measurement keeps open, however deeply a workload nests them.
+const OPEN_FOLDERS: usize = 16;
 /// Most files and folders to measure; volumes with more count as full.
 const MAX_MEASURED: usize = 1_000_000;
 /// An empty file takes this much of the disk.
@@ -26,7 +27,7 @@ pub(crate) fn measure(folders: Vec<PathBuf>) -> u64 {
     let is_xfs = folders
         .iter()
         .any(|folder| rustix::fs::statfs(folder).is_ok_and(|statistics| i128::from(statistics.f_type) == XFS));
-    for entry in folders.iter().flat_map(|folder| WalkDir::new(folder).min_depth(1)) {
+    for entry in folders.iter().flat_map(|folder| WalkDir::new(folder).min_depth(1).max_open(OPEN_FOLDERS)) {
         let metadata = match entry.and_then(|entry| entry.metadata()).map_err(io::Error::from) {
             Ok(metadata) => metadata,
             // A container may change the volume meanwhile.

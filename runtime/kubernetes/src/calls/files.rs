@@ -226,7 +226,7 @@ async fn upload(stream: &mut DuplexStream, mut command: Command, to: Destination
     if ended.is_ok() {
         let _ = timeout(ERROR_GRACE, command.output.read_exact(&mut confirmation)).await;
     }
-    let ended = ended.and_then(|()| (confirmation == COPIED.as_bytes()).then_some(()).ok_or_else(String::new));
+    let ended = ended.and_then(|()| (confirmation == COPIED.as_bytes()).ok_or_else(String::new));
     // The pipe to the command only closes when the check has ended, so a refusal is known before the command's end.
     drop(passing);
     match (&mut checking).await.map_err(|_| reason("").1)? {

@@ -58,7 +58,7 @@ impl<'a> Labels<'a> {
 
     /// With `has_renamed`, the labels about sharing describe the cards of another resource.
     fn nvidia(self, resource: &str, has_renamed: bool) -> Description {
-        let base = resource.strip_suffix(SHARED).unwrap_or(resource);
+        let base = resource.trim_suffix(SHARED);
         let product = self.text(&format!("{base}.product"));
         let is_replicated = self.number(&format!("{base}.replicas")).is_some_and(|replicas| replicas > 1)
             || product.is_some_and(|product| product.ends_with("-SHARED"))

@@ -27,7 +27,7 @@ impl ServiceSlots {
             let used = used - *known + wanted;
             (used <= limit || wanted <= *known).then_some(used)
         };
-        let is_changed = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, changed).is_ok();
+        let is_changed = self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, changed).is_ok();
         if is_changed {
             *known = wanted;
         }

@@ -98,7 +98,7 @@ pub(super) fn claims_for(
 fn declared_name(key: &str) -> Option<&str> {
     let name = key.split('/').next()?;
     let is_label = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-    Some(name).filter(|_| is_label && name.trim_matches('-') == name && (1..=MAX_LABEL).contains(&name.len()))
+    (is_label && name.trim_matches('-') == name && (1..=MAX_LABEL).contains(&name.len())).then_some(name)
 }
 
 impl Cluster {

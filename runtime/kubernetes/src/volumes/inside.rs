@@ -20,10 +20,12 @@ use rear_proto::wire::codec;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use volume_sync::Folders;
-use walkdir::WalkDir;
+use walkdir::{WalkDir, os::unix::MetadataExt as _};
 
 use self::preparing::copy_folder;
 
+/// The most folders that a measurement keeps open, however deeply a workload nests them.
+const OPEN_FOLDERS: usize = 16;
 /// The first argument with which this program calls [`serve_pod_files`].
 pub const COMMAND: &str = "pod-files";
 /// The folder in which this program's own containers see claims.
@@ -144,7 +146,7 @@ fn measure(path: &Path) -> io::Result<u64> {
     fs::read_dir(path)?;
     let mut linked = BTreeSet::new();
     let mut bytes = 0;
-    for entry in WalkDir::new(path).min_depth(1).same_file_system(true).into_iter().flatten() {
+    for entry in WalkDir::new(path).min_depth(1).max_open(OPEN_FOLDERS).same_file_system(true).into_iter().flatten() {
         let Some(found) = entry.metadata().ok().filter(|found| found.dev() == root.dev()) else { continue };
         if found.is_dir() || found.nlink() < 2 || linked.insert(found.ino()) {
             bytes += found.blocks().max(1) * SECTOR;

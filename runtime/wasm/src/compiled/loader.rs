@@ -42,8 +42,7 @@ impl Loader {
         // The directories stay, since a full disk has no space for new ones.
         for file in files(&directory.join(ENTRIES)) {
             // The cache of an earlier engine in this process may still be renaming its temporary files.
-            fs::remove_file(file)
-                .or_else(|error| (error.kind() == io::ErrorKind::NotFound).then_some(()).ok_or(error))?;
+            fs::remove_file(file).or_else(|error| (error.kind() == io::ErrorKind::NotFound).ok_or(error))?;
         }
         let mut cache = CacheConfig::new();
         // Otherwise wasmtime would replace the link of a much used entry by a copy.

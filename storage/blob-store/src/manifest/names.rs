@@ -40,7 +40,7 @@ impl FromStr for FileName {
 
     /// Parses a name. A leading `./` is left out: people type it.
     fn from_str(text: &str) -> Result<Self, InvalidName> {
-        let name = text.strip_prefix("./").unwrap_or(text);
+        let name = text.trim_prefix("./");
         let rule = if name.starts_with('/') {
             Some("it must be relative")
         } else if name.len() > MAX_LENGTH || name.split('/').any(|part| part.len() > MAX_PART) {

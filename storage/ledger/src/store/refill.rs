@@ -2,10 +2,9 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use walkdir::WalkDir;
+use walkdir::{WalkDir, os::unix::MetadataExt as _};
 
 use super::{Store, StoreError};
 use crate::ledger::Seq;

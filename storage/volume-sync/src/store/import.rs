@@ -302,6 +302,6 @@ fn attributes(entry: &Entry<'_>) -> Option<Attributes> {
 }
 
 fn refusal(path: &Path, problem: &str) -> Error {
-    let shown = if path.as_os_str().is_empty() { Path::new(".") } else { path };
+    let shown = if path.is_empty() { Path::new(".") } else { path };
     Error::Archive(format!("'{}' in the archive {problem}", shown.display()))
 }

@@ -1,7 +1,9 @@
 //! Renewals that count, and certificates that only look like one.
 #![allow(clippy::unwrap_used)]
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, date_time_ymd,
+};
 
 use super::{NoRenewal::*, RenewalProof::*, *};
 
@@ -10,7 +12,7 @@ const NOW: Time = Time(1_893_456_000_000);
 
 struct Made {
     certificate: rcgen::Certificate,
-    key: KeyPair,
+    issuer: Issuer<'static, KeyPair>,
 }
 
 impl Made {
@@ -35,10 +37,10 @@ fn authority(name: &str) -> CertificateParams {
 
 fn with_key(params: CertificateParams, key: KeyPair, by: Option<&Made>) -> Made {
     let certificate = match by {
-        Some(by) => params.signed_by(&key, &by.certificate, &by.key),
+        Some(by) => params.signed_by(&key, &by.issuer),
         None => params.self_signed(&key),
     };
-    Made { certificate: certificate.unwrap(), key }
+    Made { certificate: certificate.unwrap(), issuer: Issuer::new(params, key) }
 }
 
 fn made(params: CertificateParams, by: Option<&Made>) -> Made {
@@ -46,7 +48,7 @@ fn made(params: CertificateParams, by: Option<&Made>) -> Made {
 }
 
 fn key_of(made: &Made) -> KeyPair {
-    KeyPair::from_pem(&made.key.serialize_pem()).unwrap()
+    KeyPair::from_pem(&made.issuer.key().serialize_pem()).unwrap()
 }
 
 fn check_with(old: &[&Made], new: &[&Made], roots: &[&Made], partners: &[&Made]) -> Result<RenewalProof, NoRenewal> {

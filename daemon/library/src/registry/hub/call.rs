@@ -90,7 +90,7 @@ pub(super) fn item(id: &str) -> Result<ItemName, Refusal> {
 /// # Errors
 /// If no revision can have this name.
 pub(super) fn target(revision: &str) -> Result<Target, Refusal> {
-    match revision.strip_prefix("sha256:").unwrap_or(revision).parse() {
+    match revision.trim_prefix("sha256:").parse() {
         Ok(digest) => Ok(Target::Manifest(digest)),
         Err(_) => revision.parse().map(Target::Revision),
     }

@@ -68,7 +68,7 @@ fn project_folders(sent: &[SentFolder]) -> anyhow::Result<Vec<PathBuf>> {
     // The project is what becomes the job's working folder, unless that is only a part of the current folder.
     let here = Path::new(".").canonicalize()?;
     let mut folders = Vec::new();
-    for folder in sent.iter().filter(|folder| folder.name.as_os_str().is_empty()) {
+    for folder in sent.iter().filter(|folder| folder.name.is_empty()) {
         folders.push(folder.root.strip_prefix(&here).unwrap_or(&folder.root).to_owned());
     }
     if folders.iter().all(|folder| folder.is_relative()) {

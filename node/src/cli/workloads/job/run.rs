@@ -367,7 +367,7 @@ impl RunArgs {
         // The files go back to where they came from, wherever the user attaches.
         let mut shared = None;
         if !self.sources.paths.is_empty() {
-            let sent = self.sources.parsed().folders()?.into_iter().find(|folder| folder.name.as_os_str().is_empty());
+            let sent = self.sources.parsed().folders()?.into_iter().find(|folder| folder.name.is_empty());
             let home = sent.map_or_else(std::env::current_dir, |folder| Ok(folder.root))?;
             shared = Some(home.to_str().context("the folder's path is not valid UTF-8: rename it")?.to_owned());
         }
@@ -379,8 +379,7 @@ impl RunArgs {
 
     /// Returns whether the working folder is a copy of one local folder, which then gets all of a shell's changes.
     pub(super) fn mirrors_folder(&self) -> bool {
-        let is_whole =
-            |folders: Vec<::packages::SentFolder>| folders.iter().any(|folder| folder.name.as_os_str().is_empty());
+        let is_whole = |folders: Vec<::packages::SentFolder>| folders.iter().any(|folder| folder.name.is_empty());
         self.sources.paths.len() == 1 && self.sources.parsed().folders().is_ok_and(is_whole)
     }
 

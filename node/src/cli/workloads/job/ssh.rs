@@ -122,7 +122,7 @@ pub(crate) async fn proxy(global: &Global, host: &str, key: &Path) -> anyhow::Re
         bail!("{risk}");
     }
     let key = fs::read_to_string(key).context("cannot read the key for shells: run `tombolo ssh-config` again")?;
-    let name = host.strip_suffix(DOMAIN).unwrap_or(host);
+    let name = host.trim_suffix(DOMAIN);
     let client = global.client()?;
     wait::until_true(async || {
         let job: Intent = client.read(routes::intent(name)).await?;
