@@ -41,7 +41,7 @@ impl ReplicaArgs {
 
 async fn replica_of_task(client: &Client, name: &str, task: &str) -> anyhow::Result<String> {
     let task: u32 = task.parse().map_err(|_| {
-        WrongUsage(format!("'{task}' is not a task number: write the job's name and a number, such as NAME/17"))
+        WrongUsage(format!("'{task}' is not a task number: write {name}/17 for a task, or `{name} --service {task}`"))
     })?;
     let intent: Intent = client.read(routes::intent(name)).await?;
     let tasks = intent.tasks.with_context(|| format!("{name} has no tasks"))?;
