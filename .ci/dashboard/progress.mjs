@@ -6,6 +6,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 
 const LEDGER_HEADER = 16;
 const TASKS_TABLE = 21;
@@ -18,10 +19,6 @@ const bigEndian = (number) => littleEndian(number, 4).reverse();
 const sized = (data) => bytes(littleEndian(data.length, 4), data);
 const sha256 = (data) => createHash("sha256").update(data).digest();
 const range = (first, length) => Array.from({ length }, (_, at) => first + at);
-
-// zlib.crc32 needs Node.js 20.
-const CRC_TABLE = range(0, 256).map((byte) => range(0, 8).reduce((crc) => (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0), byte));
-const crc32 = (data) => ~data.reduce((crc, byte) => CRC_TABLE[(crc ^ byte) & 255] ^ (crc >>> 8), -1) >>> 0;
 
 /** An unsigned number in bincode. */
 function varint(number) {
