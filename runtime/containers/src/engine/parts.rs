@@ -107,7 +107,8 @@ impl Engine {
                 parts.helpers.insert(name);
                 continue;
             }
-            if !matches!(container.state, Some(State::CREATED | State::EXITED | State::DEAD)) {
+            // An exited container is `STOPPED` until Podman has cleaned up after it.
+            if !matches!(container.state, Some(State::CREATED | State::EXITED | State::STOPPED | State::DEAD)) {
                 parts.running.insert(name.clone());
             }
             parts.keeps_files |= labels.contains_key(KEPT);

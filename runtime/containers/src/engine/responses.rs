@@ -20,8 +20,6 @@ pub(crate) fn read<T: DeserializeOwned>(response: Result<T, Error>) -> Result<T,
             Segment::Enum { .. } | Segment::Unknown => None,
         });
         match rejected {
-            // An exited container has this status until Podman has cleaned up after it.
-            Some(word) if word == "stopped" => *word = "exited".into(),
             Some(word) if word.is_string() => *word = Value::Null,
             _ => return Err(error.into_inner().into()),
         }
@@ -40,10 +38,10 @@ mod tests {
     }
 
     #[test]
-    fn containers_that_podman_calls_stopped_have_exited() {
+    fn containers_that_podman_calls_stopped_keep_their_exit_code() {
         let contents = r#"{"State":{"Status":"stopped","ExitCode":3,"Health":{"Status":"stopped"}}}"#;
         let state = rejected::<ContainerInspectResponse>(contents).unwrap().state.unwrap();
-        assert_eq!((state.status, state.exit_code), (Some(ContainerStateStatusEnum::EXITED), Some(3)));
+        assert_eq!((state.status, state.exit_code), (Some(ContainerStateStatusEnum::STOPPED), Some(3)));
     }
 
     #[test]
