@@ -113,6 +113,12 @@ fn invalid_labels_are_refused_by_name() {
 }
 
 #[test]
+fn rules_that_cannot_exclude_a_gpu_are_refused() {
+    assert!(refused(&with_rule("key: nvidia.com/gpu.family, operator: NotIn, values: [kepler]")).contains("use In"));
+    assert!(refused(&selecting("nvidia.com/gpu.compute.minor: '9'")).contains("gpu.compute.major"));
+}
+
+#[test]
 fn labels_of_a_pod_without_a_gpu_are_left_out() {
     let application = converted(&deployment("nodeSelector: { nvidia.com/gpu.product: NVIDIA-L4 }", ""));
     assert!(application.intent.place.gpu.is_empty());

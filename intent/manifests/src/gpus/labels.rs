@@ -97,10 +97,12 @@ pub(crate) fn read(rules: &[(Rule, At)]) -> Vec<(GpuFilter, &At)> {
             (Fact::ComputeMinor, "In", Some((major, minor))) => {
                 version(&format!("{major}.{minor}")).map(|both| vec![GpuFilter::Compute(Bounds::Match(both))])
             }
-            (Fact::Machine | Fact::ComputeMinor, ..) => Ok(Vec::new()),
+            (Fact::Machine, ..) => Ok(Vec::new()),
+            (Fact::ComputeMinor, ..) => {
+                Err(format!("'{key}' can only have one value, together with one of 'nvidia.com/gpu.compute.major'"))
+            }
             (_, "In", _) => one_of(fact, values),
             (Fact::Model, "NotIn", _) if !values.is_empty() => Ok(vec![none_of(values)]),
-            (_, "NotIn", _) => Ok(Vec::new()),
             (_, "Gt" | "Lt", _) => beyond(fact, operator == "Gt", values),
             _ => Err(format!("the rule {operator} is not supported for '{key}': use In")),
         };
