@@ -28,8 +28,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use self::deletion::Rounds;
 pub use self::{
     deletion::ATTEMPT_TIMEOUT,
-    held::Held,
-    identity::{Borrower, Folder, Lodger},
+    identity::{Borrower, Folder, Held, Lodger},
     kept::Kept,
     sent::{Deletion, Sent},
 };

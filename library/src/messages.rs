@@ -12,10 +12,7 @@ use rear_proto::{
 
 use crate::{
     criteria::Criteria,
-    folders::{
-        held::Held,
-        identity::{Borrower, Folder, Lodger},
-    },
+    folders::identity::{Borrower, Folder, Held, Lodger},
     subscription::{Subscription, SubscriptionId},
 };
 

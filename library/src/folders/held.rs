@@ -9,23 +9,12 @@ use rear_proto::{
     library::{ItemName, Reference},
     user::UserName,
 };
-use serde::{Deserialize, Serialize};
 
-use super::{Folder, Folders};
+use super::{Folder, Folders, Held};
 use crate::messages::Context;
 
 /// The hexadecimal digits that stand for a user in the name of a folder.
 const TAG_DIGITS: usize = 12;
-
-/// A blob that a user has sent, or is sending.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
-    pub user: UserName,
-    pub digest: Digest,
-    /// What it takes of the user's share.
-    pub bytes: u64,
-    pub is_complete: bool,
-}
 
 fn key(user: UserName, digest: Digest) -> Key {
     Key::derive("held blob", &[user.as_str().as_bytes(), &digest.0])

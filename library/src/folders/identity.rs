@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use kernel::{Digest, DomainKey, FlavourId, Key, NodeId};
-use rear_proto::library::{FolderTerms, ItemName, JOB_INPUT, Reference};
+use rear_proto::{
+    library::{FolderTerms, ItemName, JOB_INPUT, Reference},
+    user::UserName,
+};
 use serde::{Deserialize, Serialize};
 
 /// One version of a mounted folder.
@@ -11,6 +14,16 @@ use serde::{Deserialize, Serialize};
 pub struct Folder {
     pub item: ItemName,
     pub manifest: Digest,
+}
+
+/// A blob that a user has sent, or is sending.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Held {
+    pub user: UserName,
+    pub digest: Digest,
+    /// What it takes of the user's share.
+    pub bytes: u64,
+    pub is_complete: bool,
 }
 
 /// The borrower that has sent a folder, or has proved that it has the same one.

@@ -6,10 +6,10 @@
 //! It opens no slot until then. Only the last step is stored, so a node that restarts gathers the results again.
 //! `manager/after.rs` tells the job how its earlier jobs are doing.
 
-use kernel::{IntentId, Quantity};
+use kernel::Quantity;
 use rear_proto::workload::Status;
 
-use super::state::Batch;
+use super::state::{Batch, EarlierJobs};
 use crate::{
     context::Context,
     messages::{Effect, Gathered, JobOrder},
@@ -29,17 +29,6 @@ pub(crate) enum JobStage {
     Succeeded,
     Failed,
     Deleted,
-}
-
-/// How the earlier jobs of a job are doing.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum EarlierJobs {
-    /// Some have yet to succeed, as this sentence explains.
-    Pending(String),
-    /// All of these have succeeded. They are in the order of their submission.
-    Succeeded(Vec<IntentId>),
-    /// Their results can never be had, for this reason.
-    Unusable(String),
 }
 
 impl Batch {

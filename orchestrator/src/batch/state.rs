@@ -15,13 +15,13 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, RequestId, Span, Time};
+use kernel::{IntentId, NodeId, RequestId, Span, Time};
 use rear_proto::{
     tasks::{TaskEnd, describe},
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{after::EarlierJobs, deliveries::Deliveries, evidence::Providers, spending::Spending};
+use super::{deliveries::Deliveries, evidence::Providers, spending::Spending};
 use crate::{
     batch::tasks::TaskTable,
     context::{Context, TimerKind},
@@ -43,6 +43,17 @@ const RESULTS_KEPT: Span = Span::secs(7 * 86_400);
 
 /// The most failed tasks that a view lists.
 const LISTED_FAILURES: usize = 20;
+
+/// How the earlier jobs of a job are doing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum EarlierJobs {
+    /// Some have yet to succeed, as this sentence explains.
+    Pending(String),
+    /// All of these have succeeded. They are in the order of their submission.
+    Succeeded(Vec<IntentId>),
+    /// Their results can never be had, for this reason.
+    Unusable(String),
+}
 
 /// Smooths the mean duration of the tasks: the latest duration has a weight of one in this many.
 const SMOOTHING: u64 = 8;

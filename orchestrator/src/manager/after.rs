@@ -10,7 +10,7 @@ use rear_proto::{Code, Refusal};
 
 use super::Manager;
 use crate::{
-    batch::after::{EarlierJobs, JobStage},
+    batch::{after::JobStage, state::EarlierJobs},
     intent::{Intent, MAX_EARLIER_JOBS},
     intent_state::IntentState,
     messages::Effect,
