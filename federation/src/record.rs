@@ -9,7 +9,7 @@ use rear_proto::{
     governance::GovernanceMessage,
     local::DomainSecret,
     membership::{Certificate, Credentials, Descriptor, Role},
-    operator::{Federator, ManagedState, PartnerLinkState, Zone, ZoneId},
+    operator::{Federator, ManagedState, RelationshipState, Zone, ZoneId},
     partner::{DomainNames, PartnerRecord},
     record::{decode, encode},
     user::UserName,
@@ -92,7 +92,7 @@ pub(crate) struct ReplicaRecord {
 /// Another supernode's relationship with one partner.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ReplicatedRelationshipRecord {
-    pub(crate) dealing: PartnerLinkState,
+    pub(crate) dealing: RelationshipState,
 }
 
 /// Marks a supernode that this node has replaced.
@@ -116,7 +116,7 @@ pub(crate) fn replica(supernode: &NodeId, record: Option<&ReplicaRecord>) -> Row
 pub(crate) fn replicated_relationship(
     supernode: &NodeId,
     partner: &DomainKey,
-    relationship: Option<&PartnerLinkState>,
+    relationship: Option<&RelationshipState>,
 ) -> Row {
     let record = relationship.map(|relationship| ReplicatedRelationshipRecord { dealing: relationship.clone() });
     interconnect(REPLICATED_RELATIONSHIP, &[supernode.0, partner.0].concat(), record.as_ref())

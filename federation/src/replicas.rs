@@ -21,7 +21,7 @@ use rear_proto::{
     Code, Epoch, Refusal, Signed,
     flavour::Party,
     membership::Descriptor,
-    operator::{ManagedState, Nodes, PartnerLinkState, Zone, ZoneId, ZoneResponse},
+    operator::{ManagedState, Nodes, RelationshipState, Zone, ZoneId, ZoneResponse},
 };
 
 use crate::{
@@ -43,7 +43,7 @@ pub(crate) struct Replicas {
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     pub(crate) state: ManagedState,
-    pub(crate) relationships: BTreeMap<DomainKey, PartnerLinkState>,
+    pub(crate) relationships: BTreeMap<DomainKey, RelationshipState>,
 }
 
 impl Replicas {
@@ -183,7 +183,7 @@ impl Replicas {
     }
 
     /// Returns the relationships that other supernodes manage.
-    pub(crate) fn relationships(&self, own_domain: &OwnDomain) -> impl Iterator<Item = &PartnerLinkState> {
+    pub(crate) fn relationships(&self, own_domain: &OwnDomain) -> impl Iterator<Item = &RelationshipState> {
         self.valid(own_domain).flat_map(|(_, replica)| replica.relationships.values())
     }
 
@@ -282,7 +282,7 @@ impl Replicas {
 
 /// Returns the key that orders the versions of a relationship: the number of this domain's statement, the number of the
 /// partner's statement, and how often the certificates of an HTTP partner have changed.
-fn relationship_version(relationship: &PartnerLinkState) -> (Epoch, Option<Epoch>, Option<u64>) {
+fn relationship_version(relationship: &RelationshipState) -> (Epoch, Option<Epoch>, Option<u64>) {
     let their_number = relationship.theirs.as_ref().map(|theirs| theirs.number);
     let certificate_changes = relationship.web.as_ref().map(|web| web.certificates.changes);
     (relationship.ours.number, their_number, certificate_changes)
@@ -290,7 +290,7 @@ fn relationship_version(relationship: &PartnerLinkState) -> (Epoch, Option<Epoch
 
 /// Returns a partner's limit in a zone, if the partner may use the zone: this domain shares it, the partner wants it,
 /// and that request has been granted.
-fn granted_limit(relationship: &PartnerLinkState, zone: &ZoneId) -> Option<Resources> {
+fn granted_limit(relationship: &RelationshipState, zone: &ZoneId) -> Option<Resources> {
     let is_shared = relationship.ours.shares.contains_key(zone);
     let is_wanted = relationship.theirs.as_ref().is_some_and(|theirs| theirs.wants.contains_key(zone));
     if !is_shared || !is_wanted {

@@ -33,12 +33,12 @@ pub struct SpareCpu {
     /// An offer, and the amount that all its borrowers share.
     pub offer: (FlavourId, u64),
     /// A borrower, and the amount that is left of its limit.
-    pub customer: (Key, u64),
+    pub borrower: (Key, u64),
 }
 
 impl SpareCpu {
     /// Combines the two amounts.
-    pub const fn new(offer: (FlavourId, u64), customer: (Key, u64)) -> Self {
-        Self { offer, customer }
+    pub const fn new(offer: (FlavourId, u64), borrower: (Key, u64)) -> Self {
+        Self { offer, borrower }
     }
 }

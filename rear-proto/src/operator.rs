@@ -18,7 +18,7 @@ pub use geo::{Geo, ParseGeoError};
 pub use guarantees::Guarantees;
 pub use http_partner::{CertificateFacts, Certificates, HttpPartnerState};
 
-crate::growing!(Federator, ZoneInfo, Statement, Introductions, ManagedState, PartnerLinkState, HttpPartnerState);
+crate::growing!(Federator, ZoneInfo, Statement, Introductions, ManagedState, RelationshipState, HttpPartnerState);
 
 /// The least and the most characters of a zone's name.
 const ZONE_ID: std::ops::RangeInclusive<usize> = 8..=32;
@@ -378,7 +378,7 @@ pub struct ManagedState {
     /// All partners that it deals with.
     pub partners: Vec<DomainKey>,
     /// The state towards some of these partners; earlier reports about the others still hold.
-    pub dealings: Vec<PartnerLinkState>,
+    pub dealings: Vec<RelationshipState>,
     /// The partners' names as the operator has written them, where they differ from the names in this domain.
     pub written_names: BTreeMap<DomainKey, String>,
     /// The zones that are shared with federations, each with the limit of a member.
@@ -388,7 +388,7 @@ pub struct ManagedState {
 /// The state between a domain and a partner, as the supernode that manages it stores it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
-pub struct PartnerLinkState {
+pub struct RelationshipState {
     /// The partner's key.
     pub partner: DomainKey,
     /// The partner's name in this domain.

@@ -11,7 +11,7 @@ use rear_proto::{
     Epoch,
     flavour::Party,
     operator::{
-        Description, Federator, Introductions, PartnerLinkState, Quota, Statement, ZoneGrant, ZoneId, ZoneInfo,
+        Description, Federator, Introductions, Quota, RelationshipState, Statement, ZoneGrant, ZoneId, ZoneInfo,
         ZoneRequestNumber, ZoneResponse,
     },
 };
@@ -151,15 +151,15 @@ impl Relationship {
     }
 
     /// Returns the relationship in the form that the domain's other supernodes receive.
-    pub fn replica(&self, partner: DomainKey) -> PartnerLinkState {
+    pub fn replica(&self, partner: DomainKey) -> RelationshipState {
         let Self { name, ours, theirs, quotas, web, partial_description, has_ended_loan, .. } = self.clone();
         let web = web.as_ref().map(HttpPartner::state);
-        PartnerLinkState { partner, name, ours, theirs, quotas, web, partial_description, has_ended_loan }
+        RelationshipState { partner, name, ours, theirs, quotas, web, partial_description, has_ended_loan }
     }
 
     /// Continues the relationship of another supernode. The statement gets a new run number, and its grants name `supernode`.
-    pub fn from_replica(relationship: PartnerLinkState, run: u32, supernode: NodeId) -> Self {
-        let PartnerLinkState { partner: _, name, mut ours, theirs, quotas, web, partial_description, has_ended_loan } =
+    pub fn from_replica(relationship: RelationshipState, run: u32, supernode: NodeId) -> Self {
+        let RelationshipState { partner: _, name, mut ours, theirs, quotas, web, partial_description, has_ended_loan } =
             relationship;
         let run = run.max(ours.number.starts.saturating_add(1));
         ours.number = Epoch { starts: run, changes: 0 };

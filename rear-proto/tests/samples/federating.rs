@@ -8,7 +8,8 @@ use rear_proto::{
     message::GovernanceSync,
     operator::{
         CertificateFacts, Certificates, Description, Federator, HttpPartnerState, Introductions, ManagedState, Nodes,
-        Origin, PartnerLinkState, Quota, Statement, Zone, ZoneGrant, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse,
+        Origin, Quota, RelationshipState, Statement, Zone, ZoneGrant, ZoneId, ZoneInfo, ZoneRequestNumber,
+        ZoneResponse,
     },
 };
 
@@ -76,7 +77,7 @@ pub fn keeping() -> ManagedState {
         federator,
         zones: nodes.into_iter().map(|nodes| Zone { info: info.clone(), nodes }).collect(),
         partners: vec![domain_key()],
-        dealings: vec![PartnerLinkState {
+        dealings: vec![RelationshipState {
             partner: domain_key(),
             name: "alpha".to_owned(),
             ours: statement(),

@@ -11,13 +11,13 @@ use super::{
 fn amounts(effects: Vec<Effect>) -> Vec<(u64, u64)> {
     let amount = |effect| {
         let Effect::Vfabric(ToVfabric::SpareCpu { spare, .. }) = effect else { return None };
-        Some((spare.offer.1, spare.customer.1))
+        Some((spare.offer.1, spare.borrower.1))
     };
     effects.into_iter().filter_map(amount).collect()
 }
 
-fn burst(n: &mut Node, customer: &Borrower) -> Vec<(u64, u64)> {
-    sell(n, allocation(1), customer, "0");
+fn burst(n: &mut Node, borrower: &Borrower) -> Vec<(u64, u64)> {
+    sell(n, allocation(1), borrower, "0");
     amounts(n.handle(Input::Manager(ToRear::Burstable { allocation: allocation(1) })))
 }
 

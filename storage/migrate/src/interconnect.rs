@@ -7,7 +7,7 @@ use rear_proto::{
     Epoch, Party,
     operator::{
         Certificates, Country, Description, Federator, FederatorId, Geo, HttpPartnerState, Introductions, ManagedState,
-        Nodes, PartnerLinkState, Quota, Statement, Zone, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse,
+        Nodes, Quota, RelationshipState, Statement, Zone, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse,
     },
     wire::codec,
 };
@@ -161,7 +161,7 @@ pub(crate) fn replica(bytes: &[u8]) -> Result<Vec<u8>, String> {
 pub(crate) fn replicated_relationship(bytes: &[u8]) -> Result<Vec<u8>, String> {
     let (partner, name, ours, theirs, quotas): (_, _, OldStatement, Option<OldStatement>, _) = decode(bytes)?;
     let web = ours.numbered.pieces(100);
-    Ok(codec::encode(&PartnerLinkState {
+    Ok(codec::encode(&RelationshipState {
         partner,
         name,
         quotas,
@@ -237,7 +237,7 @@ mod tests {
             .zip(&state.partners)
             .map(|(relationship, partner)| relationship.replica(*partner))
             .collect();
-        assert_eq!(state.dealings, rows::<PartnerLinkState>("keptdealing/"));
+        assert_eq!(state.dealings, rows::<RelationshipState>("keptdealing/"));
         RequestMessage { request: Request::Keeping(Box::new(state)), tell: false }.validate().unwrap();
     }
 }

@@ -1,4 +1,5 @@
-//! Rewrites the rows that earlier releases have stored. No other crate knows the old versions of records.
+//! Rewrites the rows that earlier releases have stored. No other crate decodes the old versions of records, but managers
+//! fill in what only a running node knows, such as the place of a replica's data.
 //!
 //! A starting daemon calls [`upgrade`], which stores the new rows. Readers that must not change a ledger or an archive
 //! call [`in_memory`] or [`current`] instead.

@@ -26,7 +26,7 @@ pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
         demands.iter().enumerate().filter_map(|(at, demand)| Some((at, demand, demand.spare?))).collect();
     // If one borrower may have the whole machine, the kernel divides it better.
     let reserved: u64 = sharing.iter().map(|(_, demand, _)| demand.reserved).sum();
-    let has_all = |spare: &SpareCpu| spare.offer.1.min(spare.customer.1).saturating_add(reserved) >= machine;
+    let has_all = |spare: &SpareCpu| spare.offer.1.min(spare.borrower.1).saturating_add(reserved) >= machine;
     if sharing.iter().all(|(.., spare)| *spare == sharing[0].2 && has_all(spare)) {
         sharing.iter().for_each(|(at, ..)| quotas[*at] = machine);
         return quotas;
@@ -38,10 +38,10 @@ pub(super) fn divide(demands: &[Demand], machine: u64) -> Vec<u64> {
         while let Some(poorest) =
             (0..open.len()).min_by_key(|index| quotas[open[*index].0] * 1000 / open[*index].1.reserved)
         {
-            let (at, demand, SpareCpu { offer, customer, .. }) = open[poorest];
+            let (at, demand, SpareCpu { offer, borrower, .. }) = open[poorest];
             let from_offer: &mut u64 = from_offers.entry(offer.0).or_default();
-            let to_borrower: &mut u64 = to_borrowers.entry(customer.0).or_default();
-            let left = offer.1.saturating_sub(*from_offer).min(customer.1.saturating_sub(*to_borrower));
+            let to_borrower: &mut u64 = to_borrowers.entry(borrower.0).or_default();
+            let left = offer.1.saturating_sub(*from_offer).min(borrower.1.saturating_sub(*to_borrower));
             let step = STEP.min(left).min(machine.saturating_sub(quotas[at]));
             if step == 0 || round.is_some_and(|percent| quotas[at] >= demand.used * percent / 100) {
                 open.remove(poorest);
@@ -62,8 +62,8 @@ mod tests {
     use super::*;
 
     /// Returns a container of an offer with four spare cores.
-    fn container(customer: u8, left: u64, used: u64) -> Demand {
-        let spare = SpareCpu::new((FlavourId([1; 16]), 4000), (Key([customer; 16]), left));
+    fn container(borrower: u8, left: u64, used: u64) -> Demand {
+        let spare = SpareCpu::new((FlavourId([1; 16]), 4000), (Key([borrower; 16]), left));
         Demand { reserved: 250, spare: Some(spare), used }
     }
 
