@@ -96,6 +96,7 @@ async fn job_or_one_task_runs_again_unless_something_has_changed() {
     assert_eq!(lab.read("results/1/line"), "1/3 010 s3cret nohunter3\n");
     assert_eq!(lab.read("results/.earlier/1/1/line"), "1/3 010 s3cret nohunter2\n");
     assert_eq!(lab.read("results/.earlier/1/record.yaml"), record);
+    assert!(!lab.folder.join("results/reruns").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,5 +146,27 @@ async fn job_that_waited_for_another_gets_its_results_again() {
     let output = job(&lab, "rerun shown.json").await;
     assert_eq!((output.code, &*output.stdout), (Some(0), "prepared\n"), "{output:?}");
     finish(lab.program(&["delete", "--wait", earlier.as_str().unwrap()])).await;
-    assert_refused(&job(&lab, "rerun shown.json --force").await, &["--in . --force"]);
+    assert_refused(&job(&lab, "rerun shown.json").await, &["made.txt is missing", "--in"]);
+    let output = job(&lab, "rerun shown.json --in made.txt").await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "prepared\n"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn record_has_the_results_of_an_earlier_job_instead_of_stale_copies() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let output = finish(lab.run("--detach --out new.txt", "echo fresh >new.txt")).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    let earlier = status(&lab, "batch").await["id"].take();
+    lab.write("new.txt", "stale\n");
+    let output = finish(lab.run("--after batch --in . --out *.txt", "cat new.txt")).await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "fresh\n"), "{output:?}");
+    lab.write("shown.json", &job(&lab, "show --json batch").await.stdout);
+    let output = job(&lab, "rerun shown.json").await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "fresh\n"), "{output:?}");
+
+    finish(lab.program(&["delete", "--wait", earlier.as_str().unwrap()])).await;
+    assert_refused(&job(&lab, "rerun shown.json").await, &["new.txt has changed"]);
+    lab.write("new.txt", "fresh\n");
+    let output = job(&lab, "rerun shown.json").await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "fresh\n"), "{output:?}");
 }

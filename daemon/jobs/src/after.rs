@@ -4,15 +4,17 @@
 //! the entries that these results replace, so no two archives disagree about a path.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::File,
-    io::{self, Read as _, Seek as _, SeekFrom},
-    path::PathBuf,
+    io::{self, BufReader, Read as _, Seek as _, SeekFrom},
+    path::{Path, PathBuf},
     time::Duration,
 };
 
 use anyhow::{Context as _, anyhow, ensure};
+use archive::Kind;
 use daemon_library::{Library, PublishedFile};
+use daemon_schema::InputVersion;
 use futures::{TryStreamExt as _, stream::BoxStream};
 use kernel::{Digest, IntentId};
 use orchestrator::{
@@ -24,7 +26,7 @@ use rear_proto::{
     library::{Blob, Reference},
     user::UserName,
 };
-use tokio::{sync::oneshot, time::sleep};
+use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
 use tokio_util::bytes::Bytes;
 use worker::values::ARCHIVE_ENDING;
 
@@ -32,8 +34,12 @@ use crate::{
     Jobs,
     download::{self, Download, Replaced},
     job::{RETRY_PAUSE, report},
+    layout::{digest_text, symlink_text},
     scattered,
 };
+
+/// Starts the name of each archive with the results of an earlier job.
+const RESULTS_PREFIX: &str = "after-";
 
 impl Jobs {
     /// Makes the new input of a job, and reports it to the agent.
@@ -41,6 +47,9 @@ impl Jobs {
         let _turn = self.0.gathering.acquire().await;
         let result = self.add_results(intent, original.as_deref(), &jobs).await.map_err(|error| format!("{error:#}"));
         report(&self.0.parts.agent, intent, ExecutorReport::Gathered { original, result }).await;
+        if let Err(error) = self.store_record(intent, None).await {
+            tracing::warn!(%intent, %error, "cannot add the results of earlier jobs to the record of a job");
+        }
     }
 
     async fn add_results(
@@ -57,7 +66,7 @@ impl Jobs {
         for (number, job) in jobs.iter().enumerate().rev() {
             let (results, paths) = self.store_results(library, user, *job).await?;
             files.insert(
-                format!("after-{number:02}{ARCHIVE_ENDING}"),
+                format!("{RESULTS_PREFIX}{number:02}{ARCHIVE_ENDING}"),
                 without(library, user, results.digest, &replaced).await?,
             );
             replaced.extend(paths);
@@ -67,7 +76,7 @@ impl Jobs {
             let original: Reference = original.parse().map_err(refused)?;
             let own = library.input_files(&original).await.map_err(refused)?;
             for (name, mut digest) in own {
-                if name.ends_with(ARCHIVE_ENDING) || name.ends_with(Worker::SCATTERED) {
+                if is_archive(&name) {
                     digest = without(library, user, digest, &replaced).await?;
                 }
                 files.entry(name).or_insert(digest);
@@ -107,6 +116,51 @@ impl Jobs {
         });
         Ok((upload(library, user, pieces).await?, replaced.await?))
     }
+}
+
+/// Corrects the client's description of an input, so that it lists the files that the tasks get from the `gathered` one.
+pub(crate) async fn describe_gathered(
+    library: &Library,
+    gathered: &Reference,
+    version: &mut InputVersion,
+    salt: &str,
+) -> anyhow::Result<()> {
+    let mut results = BTreeMap::new();
+    let mut own = BTreeSet::new();
+    for (name, digest) in library.input_files(gathered).await.map_err(refused)? {
+        if !is_archive(&name) {
+            continue;
+        }
+        let path = scattered::intact(library, digest).await?;
+        if name.starts_with(RESULTS_PREFIX) {
+            let salt = salt.to_owned();
+            results.extend(spawn_blocking(move || file_digests(&path, &salt)).await??);
+        } else {
+            let entries = spawn_blocking(move || worker::archive::entries(&path)).await??;
+            own.extend(entries.iter().map(|(name, _)| name.to_string_lossy().into_owned()));
+        }
+    }
+    version.files.retain(|name, _| own.contains(name));
+    version.earlier_results = Some(results);
+    Ok(())
+}
+
+fn file_digests(archive: &Path, salt: &str) -> anyhow::Result<BTreeMap<String, String>> {
+    let mut digests = BTreeMap::new();
+    archive::read(&mut BufReader::new(File::open(archive)?), |entry| {
+        let text = match &entry.kind {
+            Kind::File => digest_text(Digest::of_content(entry.content)?, entry.size, salt),
+            Kind::Symlink(target) => symlink_text(target),
+            Kind::Folder | Kind::HardLink(_) | Kind::Special | Kind::Outside => return anyhow::Ok(()),
+        };
+        digests.insert(entry.path.to_string_lossy().into_owned(), text);
+        Ok(())
+    })?;
+    Ok(digests)
+}
+
+fn is_archive(name: &str) -> bool {
+    name.ends_with(ARCHIVE_ENDING) || name.ends_with(Worker::SCATTERED)
 }
 
 /// Returns an archive without its replaced entries, which is the same archive if it has none.

@@ -23,7 +23,7 @@ use worker::archive::Hashing;
 pub use self::{
     destinations::{Destinations, FAILED, TABLE},
     places::{EARLIER, Harmless, MAX_NAME, Place, Scope, beside, is_trusted},
-    record::{HIDDEN_LOGIN, RECORD, program, record_text, recorded_values},
+    record::{HIDDEN_LOGIN, RECORD, digest_text, program, record_text, recorded_values, symlink_text},
     table::{HEADER, Table},
 };
 

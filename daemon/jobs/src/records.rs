@@ -19,6 +19,7 @@ use worker::values::{List, Values};
 
 use crate::{
     Jobs,
+    after::describe_gathered,
     layout::{program, record::spec},
     store::Folder,
 };
@@ -110,6 +111,7 @@ impl Jobs {
             status.inputs.push(InputVersion { version, commit, ..input });
         }
         status.after = intent.earlier_jobs().to_vec();
+        self.add_earlier_results(&intent, &mut status).await;
         // The values never change, and the stored ones remain if the input is lost.
         if status.values.is_empty()
             && let Some(input) = intent.input()
@@ -130,6 +132,21 @@ impl Jobs {
         let metadata = BTreeMap::from([("name".to_owned(), intent.name.clone())]);
         let record = JobRecord { api_version: "tombolo/v1".into(), kind: "Intent".into(), metadata, spec, status };
         Ok(Some((intent.full_name(), record)))
+    }
+
+    /// Adds the results of earlier jobs to the current version of the input, once the job has them.
+    async fn add_earlier_results(&self, intent: &Intent, status: &mut RecordStatus) {
+        let Some(worker) = intent.worker().filter(|worker| worker.has_earlier_results) else { return };
+        let current = worker.replacements.saturating_add(1);
+        if let Some(version) = status.inputs.iter_mut().find(|input| input.version == current)
+            && version.earlier_results.is_none()
+            && let Some(origin) = &status.origin
+            && let Some(library) = &self.0.parts.library
+            && let Some(input) = intent.input()
+            && let Err(error) = describe_gathered(library, &input, version, &origin.salt).await
+        {
+            tracing::warn!(job = intent.name, "cannot read the results of earlier jobs for a record: {error:#}");
+        }
     }
 }
 

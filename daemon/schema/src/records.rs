@@ -101,6 +101,9 @@ pub struct JobOrigin {
     /// The digest of the tasks' standard input.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stdin: Option<String>,
+    /// Whether `--here` has kept the job from the lab's node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub here: bool,
     /// The random text in the digests that start with `salted:`.
     pub salt: String,
 }
@@ -133,8 +136,11 @@ pub struct InputVersion {
     pub commit: Option<String>,
     /// Where its files came from, each as `SOURCE[:PATH]`.
     pub sources: Vec<String>,
-    /// The digest of each file.
+    /// The digest of each file from these sources, unless the results of an earlier job have replaced it.
     pub files: BTreeMap<String, String>,
+    /// The digest of each file that `--after` has added; left out until the earlier jobs have succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_results: Option<BTreeMap<String, String>>,
 }
 
 /// The body of `PUT /v1/intents/{id}/record`: the parts of a job's record that only its client knows.

@@ -1,6 +1,9 @@
 //! `record.yaml`: writes a job as an intent file, without anything that may be secret.
 
+use std::path::Path;
+
 use daemon_schema::{JobOrigin, JobRecord, RecordStatus, ValueList};
+use kernel::Digest;
 use orchestrator::intent::{Image, Intent, OutKind};
 use rear_proto::{library::Reference, pod::VolumeSource};
 use serde_json::{Map, Value, json};
@@ -10,6 +13,8 @@ use worker::values::{List, Values};
 pub const RECORD: &str = "record.yaml";
 /// What a record has in place of the login in a URL.
 pub const HIDDEN_LOGIN: &str = "://***@";
+/// Shorter contents may be a password, whose plain digest anybody could look up.
+const SHORT: u64 = 1 << 10;
 
 /// Returns the contents of [`RECORD`].
 ///
@@ -18,6 +23,20 @@ pub const HIDDEN_LOGIN: &str = "://***@";
 pub fn record_text(record: &JobRecord) -> anyhow::Result<String> {
     let yaml = serde_saphyr::to_string(record)?;
     Ok(format!("# To run this job again, pass this file to `tombolo job rerun` in its project's folder.\n{yaml}"))
+}
+
+/// Returns the digest of so many bytes as a record has it.
+pub fn digest_text(digest: Digest, size: u64, salt: &str) -> String {
+    if size < SHORT {
+        format!("salted:{}", Digest::of(format!("{salt}{digest}").as_bytes()))
+    } else {
+        format!("sha256:{digest}")
+    }
+}
+
+/// Returns what a record has in place of a digest for a symbolic link.
+pub fn symlink_text(target: &Path) -> String {
+    format!("link:{}", target.display())
 }
 
 /// Returns the values of a job's tasks.

@@ -88,6 +88,16 @@ impl EarlierJobs {
         Ok(found)
     }
 
+    /// Returns the names of all these jobs.
+    pub fn names(&self) -> Vec<String> {
+        self.all.iter().map(full_name).collect()
+    }
+
+    /// Returns what they bring home.
+    pub fn outs(&self) -> Vec<Out> {
+        self.all.iter().filter_map(|job| job.tasks.as_ref()).flat_map(outs).collect()
+    }
+
     /// Checks that the new job will find all results. `read_now` has the local paths that it takes other than as input.
     pub fn check(&self, read_now: &[&Path]) -> anyhow::Result<()> {
         self.check_sweeps()?;
@@ -150,7 +160,10 @@ fn named_results(tasks: &Tasks) -> Vec<PathBuf> {
 }
 
 fn destinations(tasks: &Tasks) -> Destinations {
+    Destinations::new(outs(tasks), tasks.count > 1)
+}
+
+pub(super) fn outs(tasks: &Tasks) -> Vec<Out> {
     let files = tasks.out_files.iter().map(|name| Out::file(name));
-    let outs = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
-    Destinations::new(outs, tasks.count > 1)
+    tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect()
 }

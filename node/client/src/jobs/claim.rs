@@ -10,6 +10,9 @@ use kernel::IntentId;
 
 use crate::delivery::versions::{move_to_earlier, numbers};
 
+/// The folder among the results of a sweep for those of single tasks that have run again.
+pub(super) const RERUNS: &str = "reruns";
+
 fn owner(folder: &Path) -> Option<(IntentId, u32)> {
     let text = fs::read_to_string(folder.join(OWNER)).ok()?;
     let (id, count) = text.trim().split_once(' ')?;
@@ -49,7 +52,7 @@ fn move_aside(folder: &Path, count: u32) -> io::Result<Option<PathBuf>> {
     let succeeded = numbers(folder).filter(|task| *task <= count).map(|task| PathBuf::from(task.to_string()));
     let failed = numbers(&folder.join(FAILED)).filter(|_| !folder.join(FAILED).is_symlink());
     let failed = failed.map(|task| Path::new(FAILED).join(task.to_string()));
-    let files = [TABLE, RECORD].map(PathBuf::from).into_iter().filter(|name| folder.join(name).exists());
+    let files = [TABLE, RECORD, RERUNS].map(PathBuf::from).into_iter().filter(|name| folder.join(name).exists());
     let names: Vec<_> = succeeded.chain(failed).chain(files).collect();
     move_to_earlier(folder, &names)
 }

@@ -20,7 +20,6 @@ use daemon::{
     clock::Stopwatch,
     layout::Destinations,
 };
-use orchestrator::intent::Out;
 use tokio::task::block_in_place;
 
 use super::{
@@ -169,8 +168,7 @@ impl<V: View> Follower<V> {
             .tasks
             .as_ref()
             .with_context(|| format!("{name} has no tasks: use `tombolo logs` and `tombolo wait` instead"))?;
-        let files = tasks.out_files.iter().map(|name| Out::file(name));
-        let outs: Vec<_> = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
+        let outs = super::after::outs(tasks);
         // Without `out`, only `fetch` writes files.
         let writes = plan.writes && (!outs.is_empty() || !plan.waits);
         let mut destinations = Destinations::new(outs, tasks.count > 1);

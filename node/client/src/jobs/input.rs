@@ -12,7 +12,7 @@ use daemon::layout::{FAILED, RECORD, TABLE};
 use orchestrator::intent::Out;
 use packages::SentFolder;
 
-use super::claim;
+use super::claim::{self, RERUNS};
 use crate::{
     Reporter,
     delivery::versions::numbers,
@@ -21,9 +21,6 @@ use crate::{
         listing::{Listing, Purpose, Source, Walk},
     },
 };
-
-/// The folder among the results of a sweep for those of single tasks that have run again.
-pub(super) const RERUNS: &str = "reruns";
 
 /// What is copied to a job's working folder.
 pub struct Sources {

@@ -163,7 +163,7 @@ impl Input {
         if self.has_stdin {
             client.reporter.report(Event::ReadingInput);
             let (file, digest) = spawn_blocking(save_stdin).await??;
-            origin.stdin = Some(file_digests::text(digest, file.metadata()?.len(), &origin.salt));
+            origin.stdin = Some(daemon::layout::digest_text(digest, file.metadata()?.len(), &origin.salt));
             self.stdin = Some(file);
         }
         let listed = self.listing.iter().flat_map(|listing| &listing.files);
@@ -176,7 +176,7 @@ impl Input {
         // The path of a file also decides its place in the working folder, so it must stay as it is.
         let written = |path: PathBuf| if path.is_dir() { record::portable(&path) } else { path.display().to_string() };
         let sources = sources.paths.iter().map(|path| written(base.join(path))).collect();
-        Ok(InputVersion { version: 0, commit, sources, files })
+        Ok(InputVersion { version: 0, commit, sources, files, earlier_results: None })
     }
 
     /// Tells the user its [`summary`](Self::summary).

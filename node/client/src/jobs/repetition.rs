@@ -20,11 +20,7 @@ use rear_proto::{library::Reference, tasks::MAX_TASKS};
 use serde_json::json;
 use worker::values::Values;
 
-use super::{
-    Selection,
-    input::{RERUNS, Sources},
-    record,
-};
+use super::{Selection, claim::RERUNS, input::Sources, record};
 use crate::packing::listing::Listing;
 
 /// A recorded job, or one of its tasks.
@@ -140,6 +136,16 @@ impl Repetition {
         if self.runs.is_empty() { all.last().into_iter().collect() } else { used.collect() }
     }
 
+    /// Expects the results of the earlier jobs among the user's own files, because those jobs aren't available. Returns `false` if
+    /// the record doesn't list these results.
+    pub fn expect_earlier_results_here(&mut self) -> bool {
+        let are_listed = self.inputs().iter().all(|input| input.earlier_results.is_some());
+        for input in &mut self.record.status.inputs {
+            input.files.extend(input.earlier_results.take().unwrap_or_default());
+        }
+        are_listed
+    }
+
     /// Returns the sources of the working folder, which must be in the project.
     pub fn sources(&self, follow_links: bool) -> anyhow::Result<Sources> {
         let paths = self.inputs().last().into_iter().flat_map(|input| &input.sources).map(Into::into).collect();
@@ -197,10 +203,13 @@ impl Repetition {
         Ok(values)
     }
 
-    /// Removes what the earlier job has brought here: the files among `outs` that weren't its input, and the record's `own_file`.
+    /// Removes what jobs have brought here: the files among `outs` that weren't the recorded job's input, those that it gets from
+    /// earlier jobs, and the record's `own_file`.
     pub fn leave_out_results(&self, listing: &mut Listing, outs: &[Out], own_file: Option<&Path>) {
         let recorded: BTreeSet<_> = self.inputs().into_iter().flat_map(|input| input.files.keys()).collect();
         let recorded: BTreeSet<_> = recorded.into_iter().flat_map(|name| Path::new(name).ancestors()).collect();
+        let earlier = self.inputs().into_iter().flat_map(|input| input.earlier_results.iter().flatten());
+        let earlier: BTreeSet<_> = earlier.map(|(name, _)| Path::new(name)).collect();
         let here = Path::new(".").canonicalize().unwrap_or_default();
         let own_file = own_file.and_then(|path| path.canonicalize().ok());
         let destinations = Destinations::new(outs.to_vec(), true);
@@ -208,7 +217,9 @@ impl Repetition {
         listing.files.retain(|file| {
             let matches_out = !outs.is_empty() && destinations.matching(&file.name, false).next().is_some();
             let is_in_results = folders.iter().any(|folder| file.path.starts_with(folder));
-            let is_result = is_in_results || matches_out && !file.is_folder || own_file.as_ref() == Some(&file.path);
+            let is_own_result =
+                is_in_results || matches_out && !file.is_folder || own_file.as_ref() == Some(&file.path);
+            let is_result = is_own_result || earlier.contains(&*file.name);
             !is_result || recorded.contains(&*file.name)
         });
     }

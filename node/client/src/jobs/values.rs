@@ -103,6 +103,10 @@ impl Reader<'_> {
             }
             (None, found)
         } else {
+            ensure!(
+                !source.contains('=') || path.exists(),
+                "there is no such file, and the name of a list can only have letters, digits, dots, - and _"
+            );
             let text = text_of(&path)?;
             if let Some(table) = self.table(source, &text) {
                 self.columns.extend(table.header.iter().cloned());

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
+use daemon::layout::{digest_text, symlink_text};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Digest;
 use tokio::task::spawn_blocking;
@@ -13,8 +14,6 @@ use super::{
 };
 use crate::{Client, events::Activity};
 
-/// Shorter contents may be a password, whose plain digest anybody could look up.
-const SHORT: u64 = 1 << 10;
 /// With more files, each folder gets one digest for its files, so that a record stays below about 10 MB.
 const MAX_NAMED: usize = 100_000;
 /// The parts that are read at once, as in an upload.
@@ -40,22 +39,13 @@ pub(crate) async fn of(client: &Client, files: &[File], salt: &str) -> anyhow::R
     let mut named = BTreeMap::new();
     for (file, digest) in files.iter().zip(digests?).filter(|(file, _)| !file.is_folder) {
         let text = match digest {
-            Some(digest) => text(digest, file.size, salt),
+            Some(digest) => digest_text(digest, file.size, salt),
             // The upload reports a file that can't be read.
-            None => format!("link:{}", fs::read_link(&file.path).unwrap_or_default().display()),
+            None => symlink_text(&fs::read_link(&file.path).unwrap_or_default()),
         };
         named.insert(file.name.to_string_lossy().into_owned(), text);
     }
     Ok(if named.len() > MAX_NAMED { by_folder(named) } else { named })
-}
-
-/// Returns the digest of so many bytes as a record has it.
-pub(crate) fn text(digest: Digest, size: u64, salt: &str) -> String {
-    if size < SHORT {
-        format!("salted:{}", Digest::of(format!("{salt}{digest}").as_bytes()))
-    } else {
-        format!("sha256:{digest}")
-    }
 }
 
 fn read_part(files: &[File], cache: Option<&Path>) -> Vec<Option<Digest>> {

@@ -110,7 +110,7 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
         None if named.contains('/') => bail!("there is no file {named}: pass a record, or a job and at most one task"),
         None => record::find(&own, named).await?,
     };
-    let earlier = Repetition::new(recorded, task)?;
+    let mut earlier = Repetition::new(recorded, task)?;
     let name = match &args.name {
         Some(name) => name.clone(),
         None => {
@@ -120,7 +120,7 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     };
 
     let (mut intent, component) = args.intent(&earlier, &name)?;
-    let awaited = args.awaited_jobs(&own, &earlier).await?;
+    let awaited = awaited_jobs(&own, &mut earlier, &name).await?;
     if let Some(worker) = intent.worker_mut() {
         worker.after.clone_from(&awaited.named);
     }
@@ -135,13 +135,14 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     let written = args.image.as_ref().unwrap_or(&earlier.origin.program);
     let mut origin = JobOrigin {
         salt: earlier.origin.salt.clone(),
+        here: args.here || earlier.origin.here,
         ..record::new_origin(written.clone(), earlier.origin.each.clone(), variables.keys().cloned().collect())
     };
     mounts.add_to(workload(&mut intent)?)?;
     add_variables(workload(&mut intent)?, variables);
     run::check(&intent)?;
 
-    let keeper = if args.here { Keeper::Here } else { Keeper::choose(&own, &intent).await? };
+    let keeper = if origin.here { Keeper::Here } else { Keeper::choose(&own, &intent).await? };
     let keeper = awaited.keeper(keeper)?;
     let client = keeper.client(&own);
     if let Some(packages) = args.packages(&earlier.origin, &intent, &sources)? {
@@ -153,7 +154,8 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     let mut listing = sources.list(Path::new(""), if is_sweep { &outs } else { &[] }, &Console)?;
     if let Some(listing) = &mut listing {
         // With `--out .`, a new part of the program can't be told from a result.
-        let certain: Vec<_> = outs.iter().filter(|out| !args.force || out.path != ".").cloned().collect();
+        let mut certain = [outs.clone(), awaited.outs()].concat();
+        certain.retain(|out| !args.force || out.path != ".");
         earlier.leave_out_results(listing, &certain, file);
     }
     let mut input = Input::repeating(listing, values, earlier.origin.stdin.is_some(), &sources, &mut intent)?;
@@ -171,6 +173,9 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     );
     if differences.is_empty() {
         note(&name, "the files, packages and commit are as recorded");
+    }
+    if !earlier.origin.variables.is_empty() {
+        note(&name, "the values of variables can't be compared, because a record doesn't have them");
     }
     for out in intent.worker().iter().flat_map(|worker| &worker.out).filter(|out| !outs.contains(out)) {
         note(&name, &format!("{} will be written to {}", out.path.cell(), out.shared.cell()));
@@ -210,18 +215,6 @@ impl RerunArgs {
             check_in_project(Path::new(&unescaped(path)), "--image")?;
         }
         Ok((intent, component))
-    }
-
-    /// Finds the jobs whose results the recorded one got with `--after`. If they are gone, the user can send those results herself.
-    async fn awaited_jobs(&self, client: &Client, earlier: &Repetition) -> anyhow::Result<EarlierJobs> {
-        let ids: Vec<_> = earlier.record.status.after.iter().map(ToString::to_string).collect();
-        match EarlierJobs::find(client, &ids).await {
-            Err(_) if self.force && !self.sources.paths.is_empty() => Ok(EarlierJobs::default()),
-            found => found.context(
-                "cannot find a job whose results this one got with --after; if this folder has those results, pass `--in . \
-                 --force`",
-            ),
-        }
     }
 
     /// Returns the variables. The user must name each one, since a record could otherwise ask for any secret in her shell.
@@ -305,6 +298,33 @@ impl RerunArgs {
                 (digest(&now) != digest(image)).then(|| format!("the image is {now}, but was {image}"))
             }
         })
+    }
+}
+
+/// Finds the jobs whose results the recorded one got with `--after`. If they are gone, the user's folder must have those results.
+async fn awaited_jobs(client: &Client, recorded: &mut Repetition, name: &str) -> anyhow::Result<EarlierJobs> {
+    let ids: Vec<_> = recorded.record.status.after.iter().map(ToString::to_string).collect();
+    if ids.is_empty() {
+        return Ok(EarlierJobs::default());
+    }
+    match EarlierJobs::find(client, &ids).await {
+        Ok(jobs) => {
+            note(
+                name,
+                &format!("using the stored results of {}, rather than your copies", listed(&jobs.names()).cell()),
+            );
+            Ok(jobs)
+        }
+        Err(_) if recorded.expect_earlier_results_here() => {
+            note(
+                name,
+                "the jobs that it waited for aren't available, so their results must be among the files of --in",
+            );
+            Ok(EarlierJobs::default())
+        }
+        Err(error) => {
+            Err(error.context("cannot find a job that this one waited for: start it again with `tombolo job run`"))
+        }
     }
 }
 

@@ -259,6 +259,7 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
     let keeper = earlier.keeper(keeper)?;
     let client = client.map(|own| keeper.client(&own));
     let mut origin = record::new_origin(String::new(), args.each.clone(), record::variables(&intent));
+    origin.here = args.here;
     if let Some(client) = client.as_ref().filter(|_| installs) {
         check(&intent)?;
         image = packages::bring(client, packages.take(), &args.command, &image, &mut intent, &mut origin).await?;
