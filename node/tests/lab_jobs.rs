@@ -95,6 +95,50 @@ async fn jobs_go_to_the_lab_unless_they_need_the_laptop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_name_means_the_same_job_as_if_one_node_had_them_all() {
+    let sandbox = support::sandbox();
+    let lab = lab(&sandbox, "").await;
+    let laptop = laptop_of_ana(&sandbox, &lab, "ready").await;
+
+    // No provider has room for these jobs, so they don't end.
+    start_job(&sandbox, &laptop, &["--name", "mix", "--cpu", "999", "--here"]).await;
+    let (newer, _) = start_job(&sandbox, &laptop, &["--name", "mix", "--cpu", "999"]).await;
+    assert!(newer["lab"].is_string(), "{newer}");
+
+    let (newest, _) = start_job(&sandbox, &laptop, &["--name", "mix", "--cpu", "999", "--here"]).await;
+    assert!(newest["lab"].is_null(), "{newest}");
+    laptop.expect(&["delete", "--wait", "mix"]).await.unwrap();
+    assert_eq!(laptop.get("/v1/intents/mix").await.unwrap()["id"], newer["id"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_laptop_that_starts_offline_knows_the_names_at_the_lab() {
+    let sandbox = support::sandbox();
+    let mut lab = lab(&sandbox, "").await;
+    let mut laptop = laptop_of_ana(&sandbox, &lab, "ready").await;
+    start_job(&sandbox, &laptop, &[]).await;
+    laptop.expect(&["job", "list"]).await.unwrap();
+    laptop.stop().await.unwrap();
+    lab.stop().await.unwrap();
+
+    laptop.start().await.unwrap();
+    assert_eq!(start_job(&sandbox, &laptop, &[]).await.0["name"], "batch-2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_was_kept_from_the_lab_runs_again_without_it() {
+    let sandbox = support::sandbox();
+    let lab = lab(&sandbox, "").await;
+    let laptop = laptop_of_ana(&sandbox, &lab, "ready").await;
+    start_job(&sandbox, &laptop, &["--name", "private", "--here"]).await;
+    laptop.expect(&["job", "wait", "private"]).await.unwrap();
+
+    let output = laptop.program().current_dir(sandbox.path()).args(["job", "rerun", "private"]).output().await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(rows(&lab.get("/v1/intents").await.unwrap()).is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn turning_it_off_on_either_side_only_affects_new_jobs() {
     let sandbox = support::sandbox();
     let mut lab = lab(&sandbox, "").await;

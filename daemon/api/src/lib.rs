@@ -199,6 +199,8 @@ struct Inner {
     history: parking_lot::Mutex<history::History>,
     meter: ps::Meter,
     lab_intents: lab::intents::LabIntents,
+    /// Held while those are written to their file.
+    storing_lab_intents: tokio::sync::Mutex<()>,
     /// Whether the latest attempt to copy those has failed.
     is_lab_away: std::sync::atomic::AtomicBool,
     task_values: task_values::Cache,
@@ -230,6 +232,7 @@ impl State {
     pub fn new(parts: Parts) -> Self {
         let seen = events::ChangeLog::new(rand::random());
         let listings = parts.surroundings.as_ref().map(|around| around.listings.clone());
+        let lab_intents = parts.surroundings.as_ref().map(|around| lab::intents::restore(&around.data));
         let reader = reader::Reader::start(&parts.agent, listings);
         Self(
             Arc::new(Inner {
@@ -239,7 +242,8 @@ impl State {
                 reader,
                 history: parking_lot::Mutex::default(),
                 meter: ps::Meter::default(),
-                lab_intents: lab::intents::LabIntents::default(),
+                lab_intents: lab_intents.unwrap_or_default(),
+                storing_lab_intents: tokio::sync::Mutex::default(),
                 is_lab_away: false.into(),
                 task_values: task_values::Cache::default(),
                 applying: tokio::sync::Mutex::default(),

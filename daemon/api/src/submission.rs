@@ -63,13 +63,12 @@ pub(super) async fn create(
         let namesakes = own().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
         let at_lab = state.0.lab_intents.borrow();
         let at_lab =
-            at_lab.iter().rfind(|other| other.name == intent.name && other.phase != crate::schema::Phase::Deleted);
-        let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id).or(at_lab.map(|other| other.id));
-        notes.extend(
-            earlier.map(|id| {
-                format!("this name now refers to the new job; to refer to the earlier one, use its id, {id}")
-            }),
-        );
+            at_lab.iter().filter(|other| other.name == intent.name && other.phase != crate::schema::Phase::Deleted);
+        let namesakes = namesakes.map(|view| (Some(view.arrived), view.id));
+        let earlier = namesakes.chain(at_lab.map(|other| (other.created_at, other.id))).max();
+        notes.extend(earlier.map(|(_, id)| {
+            format!("this name now refers to the new job; to refer to the earlier one, use its id, {id}")
+        }));
     }
     let name = Some(intent.name.clone());
     Ok(Created { id: submit(state, intent, contract, query.delete_data).await?, name, notes })

@@ -59,6 +59,8 @@ pub const API_TOKEN: &str = "api.token";
 pub const REPAIRS: &str = "repairs.json";
 /// The name of the mark that a restore from a backup leaves.
 pub const RESTORED: &str = "restored.json";
+/// The name of a member's copy of the list of its jobs at the lab's node.
+pub const LAB_JOBS: &str = "lab-jobs.json";
 
 /// All entries; a folder comes before the entries in it.
 pub const ENTRIES: &[Entry] = {
@@ -98,6 +100,7 @@ pub const ENTRIES: &[Entry] = {
         entry("autostart.chosen", Unread, Transient),
         entry(REPAIRS, Own, Transient),
         entry(RESTORED, File, Transient),
+        entry(LAB_JOBS, File, Transient),
         entry("api.address", File, Transient),
         entry("api.port", File, Felt("the local API's port may change")),
         entry("listened", File, Felt("the node may listen on other ports")),

@@ -19,7 +19,7 @@ use crate::{
     State,
     callers::caller::Caller,
     schema::{Intent, IntentServices, LAB_PREFIX},
-    tables::resolve,
+    tables::resolve::{self, Liveness},
 };
 
 const INTENT_ROUTE: &str = "/v1/intents/{id}";
@@ -89,12 +89,16 @@ async fn is_at_lab(state: &State, wanted: &str) -> Result<bool, Problem> {
         // A text that matches several intents here gets its error from this node.
         return Ok(!own.views().any(|view| view.id.to_string().starts_with(wanted.trim())));
     };
-    if here.name != split_name(wanted.trim()).0 || !here.phase.has_ended() {
+    // Commands for this node's servers must not wait for the lab.
+    let is_live_server = here.tasks.is_none() && !here.phase.has_ended();
+    if here.name != split_name(wanted.trim()).0 || is_live_server {
         return Ok(false);
     }
-    // An ended intent leaves its name to a later one.
-    let later = intents::current(state).await;
-    Ok(later.iter().any(|intent| intent.name == here.name && intent.created_at > Some(here.arrived)))
+    // The intents of both nodes are ranked as those of one node are.
+    let rank_here = (Liveness::of_intent(&here.phase.into(), !here.kept.is_empty()), Some(here.arrived));
+    let mut namesakes = intents::current(state).await.into_iter().filter(|intent| intent.name == here.name);
+    Ok(namesakes
+        .any(|intent| (Liveness::of_intent(&intent.phase, !intent.kept.is_empty()), intent.created_at) > rank_here))
 }
 
 async fn forward(state: &State, lab: &LabNode, caller: Caller, mut request: Request) -> Result<Response, Problem> {

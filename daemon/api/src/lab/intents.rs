@@ -3,10 +3,12 @@
 use std::{path::Path, sync::atomic::Ordering, time::Duration};
 
 use agent::{Managers, Watch};
-use daemon_files::system;
+use daemon_files::{inventory::LAB_JOBS, system};
+use durable::SmallFile;
 use futures::StreamExt as _;
 use tokio::{
     sync::watch,
+    task::spawn_blocking,
     time::{sleep, timeout},
 };
 
@@ -30,6 +32,21 @@ const PS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The latest copy of the list.
 pub(crate) type LabIntents = watch::Sender<Vec<Intent>>;
+
+/// Returns the copy from the node's last run, so that a laptop that starts offline doesn't give the same names to new jobs.
+pub(crate) fn restore(data: &Path) -> LabIntents {
+    LabIntents::new(SmallFile::new(data.join(LAB_JOBS)).json_or_default())
+}
+
+async fn store(state: &State) {
+    let Some(around) = &state.0.surroundings else { return };
+    let _turn = state.0.storing_lab_intents.lock().await;
+    let intents = state.0.lab_intents.borrow().clone();
+    let file = SmallFile::new(around.data.join(LAB_JOBS));
+    if let Ok(Err(error)) = spawn_blocking(move || file.write_json(&intents)).await {
+        tracing::warn!(%error, "cannot store the list of the jobs at the lab's node");
+    }
+}
 
 /// Adapts an intent of the lab's node to the member that shows it.
 pub(super) async fn localise(state: &State, lab: &LabNode, intent: &mut Intent) {
@@ -77,6 +94,10 @@ async fn refresh(state: &State, lab: &LabNode) -> Result<(), LabError> {
     gone.clone().for_each(|intent| ports::close(state, intent.id));
     for intent in changed.chain(gone) {
         state.0.seen.record(Watch::Intent(intent.id));
+    }
+    let phase = |intent: &Intent| (intent.id, intent.phase.clone());
+    if !before.iter().map(phase).eq(intents.iter().map(phase)) {
+        store(state).await;
     }
     result
 }

@@ -11,13 +11,13 @@ use agent::Managers;
 use daemon_http::problem::Problem;
 use federation::interconnect::Relationship;
 use kernel::{ContractId, DomainKey, FlavourId, IntentId, Key, NodeId, ParseIdError, Time};
-use orchestrator::{IntentView, Phase};
+use orchestrator::IntentView;
 use rear_proto::{Code, Refusal, flavour::Domain};
 
 use daemon_views::providers::partner_names;
 
 use super::reader::Intents;
-use crate::{State, callers::ownership};
+use crate::{State, callers::ownership, schema::Phase};
 
 /// Minimum length of a partial id. Short names such as `db` or `fe` are also valid beginnings of ids: after their
 /// object is deleted, they must not match the id of another.
@@ -42,6 +42,18 @@ pub(crate) enum Liveness {
     Ended,
     /// Alive.
     Live,
+}
+
+impl Liveness {
+    pub(crate) fn of_intent(phase: &Phase, has_data: bool) -> Self {
+        if *phase == Phase::Deleted {
+            if has_data { Self::Kept } else { Self::Gone }
+        } else if phase.has_ended() {
+            Self::Ended
+        } else {
+            Self::Live
+        }
+    }
 }
 
 /// An object that a text may refer to.
@@ -223,17 +235,7 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
     };
     let known = all.views().map(|view| NamedObject {
         name: shown(view),
-        liveness: match view.phase {
-            Phase::Pending
-            | Phase::Discovering
-            | Phase::Reserving
-            | Phase::Peering
-            | Phase::Deploying
-            | Phase::Running => Liveness::Live,
-            Phase::Succeeded | Phase::Failed => Liveness::Ended,
-            Phase::Deleted if !view.kept.is_empty() => Liveness::Kept,
-            Phase::Deleted => Liveness::Gone,
-        },
+        liveness: Liveness::of_intent(&view.phase.into(), !view.kept.is_empty()),
         since: Some(view.arrived),
         ..NamedObject::new(view.id, view.phase.name())
     });

@@ -28,11 +28,15 @@ pub(crate) struct ForgetArgs {
     here: bool,
 }
 
-/// Says so if the list of folders is incomplete.
+/// Says so if the user's folders at the lab's node are out of reach.
 pub(super) async fn note_absent_lab(client: &Client) -> anyhow::Result<()> {
-    let Lab { state, node, .. } = client.read(routes::lab()).await?;
-    if let Some(node) = node.filter(|_| state == HandoverState::Unreachable) {
+    let Lab { state, node: Some(node), .. } = client.read(routes::lab()).await? else { return Ok(()) };
+    if state == HandoverState::Unreachable {
         client.note(&format!("cannot reach {node}, your lab's node, so your folders there are missing from this list"));
+    } else if state == HandoverState::Refused && client.clone().for_lab().read(routes::folders()).await.is_err() {
+        client.note(&format!(
+            "{node}, your lab's node, refuses your calls: ask its operator to delete your folders there"
+        ));
     }
     Ok(())
 }
@@ -51,7 +55,11 @@ pub(super) async fn forget(global: &Global, client: &Client, args: ForgetArgs) -
         }
     }
     let body = DeleteFoldersBody { names, borrower: args.borrower, all: args.all, here: args.here };
-    print_response(global, &client.post(routes::delete_folders(), &body).await?, describe)
+    let deleted = client.post(routes::delete_folders(), &body).await?;
+    if !body.here && body.borrower.is_none() {
+        note_absent_lab(client).await?;
+    }
+    print_response(global, &deleted, describe)
 }
 
 fn describe(FoldersDeleted { folders, in_use, deleted_copies, pending_copies }: FoldersDeleted) -> String {
