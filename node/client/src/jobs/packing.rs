@@ -17,8 +17,8 @@ use worker::values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values};
 
 use super::{input::Sources, placeholders, record, scattering, values};
 use crate::{
-    Client,
-    events::Event,
+    Client, Reporter,
+    events::{Event, Silent},
     packing::{
         file_digests,
         listing::{File, Listing, stamps_of},
@@ -44,8 +44,16 @@ pub struct Input {
     pub has_stdin: bool,
     /// What the user may not expect.
     pub notes: Vec<String>,
-    /// The copy of standard input, once [`Self::describe`] has read it.
+    /// The copy of standard input, once it has been read.
     pub stdin: Option<std::fs::File>,
+}
+
+/// An input in the node's library.
+pub struct StoredInput {
+    /// `None` if it is empty.
+    pub reference: Option<String>,
+    /// Its description for the job's record.
+    pub version: InputVersion,
 }
 
 /// Uploads the files that a document names, relative to `base`, and completes its intent. Returns the description for its record.
@@ -60,11 +68,10 @@ pub async fn upload_for_document(
     let sweep = intent.job().map(|(_, tasks)| tasks).filter(|tasks| tasks.count > 1 || !files.each.is_empty());
     let out = sweep.and_then(|tasks| tasks.worker.as_ref()).map_or(&[][..], |worker| &worker.out);
     let listing = sources.list(base, out, &*client.reporter)?;
-    let mut input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
+    let input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
     let mut origin = record::new_origin(daemon::layout::program(intent), files.each.clone(), record::variables(intent));
     input.announce(client, &intent.name, "sending");
-    let version = input.describe(client, base, &sources, &mut origin).await?;
-    input.upload_for(client, intent, &version).await?;
+    let version = input.upload_for(client, intent, base, &sources, &mut origin).await?;
     // A record only has the job's own workload, which can't run again without the others.
     let is_alone = intent.workloads.len() == 1 && intent.uses.is_empty();
     Ok(RecordBody { origin: is_alone.then_some(origin), input: version })
@@ -160,15 +167,30 @@ impl Input {
         sources: &Sources,
         origin: &mut JobOrigin,
     ) -> anyhow::Result<InputVersion> {
-        if self.has_stdin {
+        self.read_stdin(client, origin).await?;
+        self.version(&*client.reporter, base, sources, origin).await
+    }
+
+    async fn read_stdin(&mut self, client: &Client, origin: &mut JobOrigin) -> anyhow::Result<()> {
+        if self.has_stdin && self.stdin.is_none() {
             client.reporter.report(Event::ReadingInput);
             let (file, digest) = spawn_blocking(save_stdin).await??;
             origin.stdin = Some(daemon::layout::digest_text(digest, file.metadata()?.len(), &origin.salt));
             self.stdin = Some(file);
         }
+        Ok(())
+    }
+
+    async fn version(
+        &self,
+        user: &dyn Reporter,
+        base: &Path,
+        sources: &Sources,
+        origin: &JobOrigin,
+    ) -> anyhow::Result<InputVersion> {
         let listed = self.listing.iter().flat_map(|listing| &listing.files);
         let sent: Vec<_> = listed.chain(&self.scattered).cloned().collect();
-        let files = file_digests::of(client, &sent, &origin.salt).await?;
+        let files = file_digests::of(user, &sent, &origin.salt).await?;
         // The commit says nothing about a job without any of the user's files.
         let has_files = self.listing.is_some() || !origin.mounts.is_empty();
         let project = sources.project(base);
@@ -192,26 +214,49 @@ impl Input {
         self.listing.iter().flat_map(describe).chain(self.notes.clone()).collect()
     }
 
-    /// Uploads it as the input of the intent's job, once it has been described as `version`.
-    pub async fn upload_for(self, client: &Client, intent: &mut Intent, version: &InputVersion) -> anyhow::Result<()> {
-        let reference = self.upload(client, &intent.name).await?;
+    /// Uploads it as the input of the intent's job, and returns its description.
+    pub async fn upload_for(
+        self,
+        client: &Client,
+        intent: &mut Intent,
+        base: &Path,
+        sources: &Sources,
+        origin: &mut JobOrigin,
+    ) -> anyhow::Result<InputVersion> {
+        let StoredInput { reference, version } = self.upload(client, &intent.name, base, sources, origin).await?;
         if let Some(worker) = intent.worker_mut() {
             worker.input = reference.or(worker.input.take());
             worker.commit.clone_from(&version.commit);
         }
-        Ok(())
+        Ok(version)
     }
 
-    /// Uploads it, and returns its reference; `None` if it is empty.
-    pub async fn upload(self, client: &Client, job: &str) -> anyhow::Result<Option<String>> {
+    /// Uploads it, and [describes](Self::describe) it meanwhile.
+    pub async fn upload(
+        mut self,
+        client: &Client,
+        job: &str,
+        base: &Path,
+        sources: &Sources,
+        origin: &mut JobOrigin,
+    ) -> anyhow::Result<StoredInput> {
+        self.read_stdin(client, origin).await?;
+        let (version, reference) = tokio::try_join!(self.version(&Silent, base, sources, origin), self.store(client))?;
+        let stamps = stamps_of(self.listing.iter().flat_map(|listing| &listing.files).chain(&self.scattered));
+        warn_of_changes(client, job, &spawn_blocking(move || stamps.changed()).await?);
+        Ok(StoredInput { reference, version })
+    }
+
+    async fn store(&self, client: &Client) -> anyhow::Result<Option<String>> {
         let Self { listing, scattered, values, stdin, .. } = self;
         let mut files = Vec::new();
-        if let Some(mut file) = stdin {
+        if let Some(file) = stdin {
+            let mut file = file.try_clone()?;
             let digest = upload_written(client, move |to| io::copy(&mut file, to).map(drop)).await?;
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
         if let Some(listing) = listing {
-            let own = if scattered.is_empty() { Vec::new() } else { parts::divide(&scattered, MAX_ARCHIVES / 2) };
+            let own = if scattered.is_empty() { Vec::new() } else { parts::divide(scattered, MAX_ARCHIVES / 2) };
             let common = parts::divide(&listing.files, MAX_ARCHIVES - own.len());
             let mut names = Vec::new();
             let mut archives = Vec::new();
@@ -223,11 +268,9 @@ impl Input {
             }
             let digests = upload(client, &archives, "packing").await?;
             files.extend(names.into_iter().zip(digests).map(|(name, digest)| LibraryFile { name, digest }));
-            let stamps = stamps_of(listing.files.iter().chain(&scattered));
-            warn_of_changes(client, job, &spawn_blocking(move || stamps.changed()).await?);
         }
-        if values != Values::default() {
-            let Uploaded { digest, .. } = read(&client.upload(routes::blobs(), serde_json::to_vec(&values)?).await?)?;
+        if *values != Values::default() {
+            let Uploaded { digest, .. } = read(&client.upload(routes::blobs(), serde_json::to_vec(values)?).await?)?;
             files.push(LibraryFile { name: VALUES_FILE.to_owned(), digest });
         }
         if files.is_empty() {

@@ -13,8 +13,8 @@ use kernel::{IntentId, Key};
 use orchestrator::intent::{Component, Image, Intent};
 
 use crate::{
-    Client,
-    events::Event,
+    Client, Reporter,
+    events::{Event, Silent},
     packing::{file_digests, listing::File, mount::LocalMount},
     routes,
 };
@@ -42,12 +42,23 @@ pub fn variables(job: &Intent) -> BTreeSet<String> {
 }
 
 /// Describes the files of a mount.
-pub async fn of_mount(client: &Client, mount: &LocalMount, salt: &str) -> anyhow::Result<RecordedMount> {
-    let mut files = file_digests::of(client, &mount.listing.files, salt).await?;
+pub async fn of_mount(user: &dyn Reporter, mount: &LocalMount, salt: &str) -> anyhow::Result<RecordedMount> {
+    let mut files = file_digests::of(user, &mount.listing.files, salt).await?;
     if mount.is_file {
         files = files.into_values().map(|digest| (".".to_owned(), digest)).collect();
     }
     Ok(RecordedMount { source: portable(Path::new(&mount.shown)), files })
+}
+
+/// Stores a mount for a job, and describes it meanwhile. Also returns a warning if its files have changed.
+pub async fn store_mount(
+    client: &Client,
+    mount: &LocalMount,
+    job: &mut Intent,
+    salt: &str,
+) -> anyhow::Result<(RecordedMount, Option<String>)> {
+    let (recorded, parts) = tokio::try_join!(of_mount(&Silent, mount, salt), mount.upload_for(client, job))?;
+    Ok((recorded, mount.finish(client, job, parts).await?))
 }
 
 /// Returns a path without the current folder at its start, so that it also holds in another copy of the project.

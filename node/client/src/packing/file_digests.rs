@@ -12,7 +12,7 @@ use super::{
     listing::{File, bytes_of},
     parts::{self, Part},
 };
-use crate::{Client, events::Activity};
+use crate::{Reporter, events::Activity};
 
 /// With more files, each folder gets one digest for its files, so that a record stays below about 10 MB.
 const MAX_NAMED: usize = 100_000;
@@ -20,9 +20,9 @@ const MAX_NAMED: usize = 100_000;
 const READERS: usize = 4;
 
 /// Returns the digest of each file by its name, or the target of a link.
-pub(crate) async fn of(client: &Client, files: &[File], salt: &str) -> anyhow::Result<BTreeMap<String, String>> {
+pub(crate) async fn of(user: &dyn Reporter, files: &[File], salt: &str) -> anyhow::Result<BTreeMap<String, String>> {
     let cache = digest_cache::open();
-    let bar = client.reporter.begin(Activity::Transfer { name: "reading", bytes: bytes_of(files) });
+    let bar = user.begin(Activity::Transfer { name: "reading", bytes: bytes_of(files) });
     let readings = stream::iter(parts::divide(files, usize::MAX)).map(|part| {
         let part = part.to_vec();
         let cache = cache.clone();

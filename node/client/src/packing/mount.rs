@@ -99,7 +99,21 @@ impl LocalMount {
 
     /// Stores the files, and makes an intent refer to them. Returns a warning if they have changed meanwhile.
     pub async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
-        let parts = self.upload_files(client, &self.with_mount_points(intent)?).await?;
+        let parts = self.upload_for(client, intent).await?;
+        self.finish(client, intent, parts).await
+    }
+
+    pub(crate) async fn upload_for(&self, client: &Client, intent: &Intent) -> anyhow::Result<FolderParts> {
+        self.upload_files(client, &self.with_mount_points(intent)?).await
+    }
+
+    /// Does the rest of [`Self::store_for`], once nothing reads the files any more.
+    pub(crate) async fn finish(
+        &self,
+        client: &Client,
+        intent: &mut Intent,
+        parts: FolderParts,
+    ) -> anyhow::Result<Option<String>> {
         let stamps = stamps_of(&self.listing.files);
         let changed = spawn_blocking(move || stamps.changed());
 

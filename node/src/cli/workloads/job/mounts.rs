@@ -22,6 +22,7 @@ use orchestrator::intent::{Image, Intent, Workload};
 use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
 
 use super::preview;
+use crate::terminal::Console;
 
 /// One `DIR=SOURCE`.
 #[derive(Debug, Clone)]
@@ -147,7 +148,7 @@ impl Mounts {
         lines
     }
 
-    /// Adds the packages to the job, and describes them and the local mounts for its record.
+    /// Adds the packages to the job, and describes them for its record.
     pub(super) async fn prepare(
         &mut self,
         client: &Client,
@@ -159,18 +160,30 @@ impl Mounts {
             environment.add_to(job)?;
             environment.describe(origin);
         }
+        Ok(())
+    }
+
+    /// Describes the local mounts for the job's record, before anything is stored.
+    pub(super) async fn describe(&self, origin: &mut JobOrigin) -> anyhow::Result<()> {
         for (target, mount) in &self.local {
-            let recorded = record::of_mount(client, mount, &origin.salt).await?;
+            let recorded = record::of_mount(&Console, mount, &origin.salt).await?;
             origin.mounts.insert(target.clone(), recorded);
         }
         Ok(())
     }
 
-    /// Stores the local mounts, and makes the job refer to them.
-    pub(super) async fn store_for(self, client: &Client, job: &mut Intent) -> anyhow::Result<()> {
+    /// Stores the local mounts, makes the job refer to them, and describes them for its record.
+    pub(super) async fn store_for(
+        self,
+        client: &Client,
+        job: &mut Intent,
+        origin: &mut JobOrigin,
+    ) -> anyhow::Result<()> {
         self.summary("mounting").iter().for_each(|line| preview::note(&job.name, line));
-        for (_, mount) in &self.local {
-            if let Some(warning) = mount.store_for(client, job).await? {
+        for (target, mount) in &self.local {
+            let (recorded, warning) = record::store_mount(client, mount, job, &origin.salt).await?;
+            origin.mounts.insert(target.clone(), recorded);
+            if let Some(warning) = warning {
                 preview::note(&job.name, &warning);
             }
         }

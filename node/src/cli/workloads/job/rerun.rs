@@ -151,6 +151,7 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
         environment.describe(&mut origin);
     }
     mounts.prepare(&client, &mut intent, &mut origin).await?;
+    mounts.describe(&mut origin).await?;
     let mut listing = sources.list(Path::new(""), if is_sweep { &outs } else { &[] }, &Console)?;
     if let Some(listing) = &mut listing {
         // With `--out .`, a new part of the program can't be told from a result.
@@ -184,8 +185,8 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     if let Some(bytes) = component {
         client.upload(routes::modules(), bytes).await?;
     }
-    mounts.store_for(&client, &mut intent).await?;
-    input.upload_for(&client, &mut intent, &version).await?;
+    mounts.store_for(&client, &mut intent, &mut origin).await?;
+    let version = input.upload_for(&client, &mut intent, Path::new(""), &sources, &mut origin).await?;
     let body = RecordBody { origin: Some(origin), input: version };
     let manner = Manner { may_rename: args.name.is_none(), detaches: args.detach };
     let id = run::create(global, &keeper, intent, &body, manner).await?;

@@ -86,16 +86,19 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
             }
         }
     }
-    let mut input = Input { listing, scattered, ..Input::default() };
+    let input = Input { listing, scattered, ..Input::default() };
     let mut version = None;
+    let mut reference = None;
     if input.listing.is_some() {
         input.announce(&client, name, "sending");
         let recorded = client.read(routes::record(&id)).await?.status.origin;
         let mut origin = recorded.unwrap_or_else(|| JobOrigin { salt: record::new_salt(), ..JobOrigin::default() });
-        version = Some(input.describe(&client, Path::new(""), &args.sources.parsed(), &mut origin).await?);
+        let uploaded = input.upload(&client, name, Path::new(""), &args.sources.parsed(), &mut origin).await?;
+        version = Some(uploaded.version);
+        reference = uploaded.reference;
     }
     let mut body = RetryBody {
-        input: input.upload(&client, name).await?,
+        input: reference,
         commit: version.as_ref().and_then(|version| version.commit.clone()),
         memory: args.memory,
         time: args.time,

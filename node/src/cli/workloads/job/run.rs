@@ -300,10 +300,9 @@ pub(super) async fn submit(global: &Global, args: RunArgs) -> anyhow::Result<Opt
         client.upload(routes::modules(), bytes).await?;
     }
     mounts.prepare(&client, &mut intent, &mut origin).await?;
-    mounts.store_for(&client, &mut intent).await?;
+    mounts.store_for(&client, &mut intent, &mut origin).await?;
     input.announce(&client, &name, "sending");
-    let version = input.describe(&client, Path::new(""), &sources, &mut origin).await?;
-    input.upload_for(&client, &mut intent, &version).await?;
+    let version = input.upload_for(&client, &mut intent, Path::new(""), &sources, &mut origin).await?;
     let described = RecordBody { origin: Some(origin), input: version };
     let manner = Manner { may_rename: args.name.is_none(), detaches: args.detach };
     let id = create(global, &keeper, intent, &described, manner).await?;
