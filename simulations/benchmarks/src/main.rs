@@ -13,7 +13,7 @@
 //! | `jobs.rs`, `hyperqueue_tasks.py` | large input and short tasks; these tasks with HyperQueue |
 //! | `folders.rs`, `rsync.rs` | large inputs and mounts; copying them with rsync |
 //! | `tasks.rs` | the reset after each task; live output |
-//! | `volumes.rs` | exporting and importing a volume |
+//! | `volumes.rs` | `cp`, exporting and importing a volume, and bringing a mount home |
 //! | `uplink.rs` | a mount for four providers over a laptop's slow link |
 //! | `messages.rs` | LIST_FLAVOURS |
 //! | `stories.rs` | an intent whose workload runs in another domain |

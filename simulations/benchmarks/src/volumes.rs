@@ -1,11 +1,16 @@
-//! The export and the import of a volume, beside copying the same files with rsync.
+//! Copying files into a volume, its export and import, and bringing a mount home, beside copying the same files with rsync.
 
-use std::{fs, path::Path, time::Instant};
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use crate::{
-    docker::{BUSYBOX, IMAGE, server},
+    docker::{BUSYBOX, IMAGE, output, server},
     folders::small_files,
     jobs::{INPUT, medians, with_image, write_random},
+    pair::Pair,
     rsync::Rsync,
     table::Row,
 };
@@ -32,9 +37,9 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         let script = server("8080");
         let submit =
             ["submit", "--name=app", "--image", IMAGE, "--volume=data:/data", "--", BUSYBOX, "sh", "-c", &script];
-        let [export, import, copy] = medians(async || {
+        let [upload, export, import, copy] = medians(async || {
             run(&submit).await?;
-            run(&["cp", &format!("{}/.", data.display()), "app:/data"]).await?;
+            let upload = run(&["cp", &format!("{}/.", data.display()), "app:/data"]).await?;
             let export = run(&["volume", "export", "app/data", &archive]).await?;
             run(&["delete", "app", "--delete-data", "--wait"]).await?;
 
@@ -43,13 +48,32 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             let import = run(&["volume", "import", "app/data", &archive]).await?;
             run(&["delete", "app", "--delete-data", "--wait"]).await?;
             fs::remove_file(&archive)?;
-            Ok([export, import, rsync.copy(&data).await?])
+            Ok([upload, export, import, rsync.copy(&data).await?])
         })
         .await?;
+        let stop = stop_with_mount(pair, &data).await?;
         Ok(vec![
-            Row::beside("exporting a running volume with 380 MB in 20,000 files, beside rsync", export, copy, 2.0),
+            Row::beside("`cp` of 380 MB in 20,000 files into a volume, beside rsync", upload, copy, 2.0),
+            Row::beside("exporting that volume while it runs, beside rsync", export, copy, 2.0),
             Row::beside("importing that archive, beside rsync", import, copy, 2.0),
+            Row::beside("stopping a service that has added a file to such a mount, beside rsync", stop, copy, 1.0),
         ])
     })
     .await
+}
+
+/// Returns the time until the one file that a service has written to a mounted folder is home.
+async fn stop_with_mount(pair: &Pair, folder: &Path) -> anyhow::Result<Duration> {
+    let run = async |args: &[&str]| {
+        let mut command = pair.borrower.program();
+        output(command.current_dir(folder).env("XDG_STATE_HOME", pair.sandbox.path()).args(args)).await
+    };
+    let script = format!("trap exit TERM; echo >/data/new; {BUSYBOX} sleep 1000 & wait");
+    run(&["submit", "--name=app", "--image", IMAGE, "--volume=.:/data", "--", BUSYBOX, "sh", "-c", &script]).await?;
+    rustix::fs::sync();
+    let begun = Instant::now();
+    run(&["stop", "app"]).await?;
+    let took = begun.elapsed();
+    anyhow::ensure!(folder.join("new").exists(), "the service's file hasn't come home");
+    Ok(took)
 }
