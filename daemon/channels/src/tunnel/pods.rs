@@ -14,7 +14,7 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _, copy, split},
+    io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy_buf, split},
     sync::{OwnedSemaphorePermit, mpsc, watch},
     task::JoinSet,
     time::timeout,
@@ -23,13 +23,13 @@ use tokio::{
 use super::{
     TunnelState, Tunnels,
     carry::carry,
-    dial,
+    dial, direct,
     failure::Failure,
     limits::TRANSFER_TIMEOUT,
     messages::{self, MAX_MESSAGE, Purpose, Verdict},
     metered::MeteredStream,
     router::Router,
-    secure::Secure,
+    secure::{MAX_PLAIN, Secure},
 };
 
 /// Maximum length of a report: 16 containers with their last messages.
@@ -282,7 +282,7 @@ pub(super) async fn call(
     drop(permit);
     let is_upgraded = answer.status == 101;
     let answering = async {
-        messages::answer(&mut stream, Verdict::Go, state.environment.run_number()).await?;
+        direct::accept(state, &mut stream).await?;
         messages::write(&mut stream, &serde_json::to_string(&answer).unwrap_or_default(), MAX_MESSAGE).await?;
         Ok::<_, Failure>(stream.flush().await?)
     };
@@ -292,8 +292,9 @@ pub(super) async fn call(
         return Ok(());
     }
     let (mut reader, mut writer) = split(stream);
+    let mut pod = BufReader::with_capacity(MAX_PLAIN, pod);
     tokio::select! {
-        copied = copy(&mut pod, &mut writer) => {
+        copied = copy_buf(&mut pod, &mut writer) => {
             copied?;
             Ok(timeout(TRANSFER_TIMEOUT, writer.shutdown()).await??)
         }

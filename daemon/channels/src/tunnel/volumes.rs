@@ -12,7 +12,7 @@ use vfabric::messages::{Instance, RuntimeEvent};
 use super::{
     TunnelState, Tunnels,
     carry::carry,
-    dial,
+    dial, direct,
     failure::Failure,
     limits::TRANSFER_TIMEOUT,
     messages::{self, Purpose, Verdict},
@@ -60,7 +60,7 @@ pub(super) async fn serve(
     let run_number = state.environment.run_number();
     let opening = async {
         router.check_is_provider()?;
-        timeout(TRANSFER_TIMEOUT, messages::answer(&mut stream, Verdict::Go, run_number)).await??;
+        direct::accept(state, &mut stream).await?;
         state.environment.volumes(Placement::Remote(router.contract), workload, write).await.map_err(Failure::Refused)
     };
     match opening.await {

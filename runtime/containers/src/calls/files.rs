@@ -166,7 +166,7 @@ impl Workload {
             Ok::<_, String>((entries > 0).then_some(file))
         });
         // The thread reads a pipe of its own, which ends with this task.
-        let feeding = async move { tokio::io::copy(stream, &mut feed).await };
+        let feeding = async move { tokio::io::copy_buf(&mut BufReader::with_capacity(PIECE, stream), &mut feed).await };
         let checked = tokio::select! {
             checked = &mut checking => checked,
             _ = feeding => checking.await,

@@ -16,7 +16,7 @@ use pod_files::Owner;
 use pod_files::copies::{Blocking, COPIED, NOT_RUNNING, Refused, container_path, known_reason};
 use pod_files::uploads::{self, Destination};
 use rear_proto::pod::PodAnswer;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream, duplex};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -201,7 +201,7 @@ async fn upload(stream: &mut DuplexStream, mut command: Command, to: Destination
         uploads::rewrite(Blocking(fed, runtime.clone()), Blocking(checked, runtime), &to, room)
     });
     let feeding = async move {
-        let _ = tokio::io::copy(stream, &mut feed).await;
+        let _ = tokio::io::copy_buf(&mut BufReader::with_capacity(PIECE, stream), &mut feed).await;
         drop(feed);
         std::future::pending::<()>().await;
     };
