@@ -117,16 +117,20 @@ impl Blocks {
         Ok(Self { mask, digests, compressed })
     }
 
-    /// Verifies each block, and passes it to `take` with its offset.
+    /// Verifies the blocks, and passes each run of adjacent ones to `take` with its offset.
     pub(crate) fn unpack(&self, mut take: impl FnMut(usize, &[u8]) -> Result<(), Error>) -> Result<(), Error> {
         let length = self.mask.count() as usize * BLOCK;
         let bytes = DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(&self.compressed, length)).ok();
         let bytes = bytes.filter(|bytes| bytes.len() == length).ok_or(Error::Protocol)?;
-        for (offset, block) in self.mask.offsets().zip(bytes.chunks(BLOCK)) {
+        let offsets: Vec<_> = self.mask.offsets().collect();
+        for (offset, block) in offsets.iter().zip(bytes.chunks(BLOCK)) {
             if self.digests.0.get(offset / BLOCK) != Some(&block_digest(block)) {
                 return Err(Error::Protocol);
             }
-            take(offset, block)?;
+        }
+        let mut rest = bytes.as_slice();
+        for run in offsets.chunk_by(|offset, next| offset + BLOCK == *next) {
+            take(run[0], rest.split_off(..run.len() * BLOCK).ok_or(Error::Protocol)?)?;
         }
         Ok(())
     }

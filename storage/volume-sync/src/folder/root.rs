@@ -8,6 +8,7 @@ use std::{
     sync::Arc,
 };
 
+use parking_lot::Mutex;
 use rustix::{
     fs::{Mode, OFlags, openat},
     io::Errno,
@@ -20,21 +21,30 @@ pub(super) struct Root {
     pub(super) folder: Arc<File>,
     /// The file outside the folder that is read as its [`RECORD`].
     pub(super) record: Option<PathBuf>,
+    /// The folder of the last path, which is usually that of the next one too. Clones share it, and a path is located before it is
+    /// removed, so this is never a folder that the copy has removed.
+    last: Arc<Mutex<(PathBuf, Arc<File>)>>,
 }
 
 impl Root {
     pub(super) fn new(path: &Path) -> io::Result<Self> {
         let folder = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
-        Ok(Self { folder: Arc::new(folder.into()), record: None })
+        let folder = Arc::new(File::from(folder));
+        Ok(Self { last: Arc::new(Mutex::new((PathBuf::new(), Arc::clone(&folder)))), folder, record: None })
     }
 
     /// Returns the folder that contains a path, and the name in it.
     pub(super) fn locate<'a>(&self, path: &'a Path) -> io::Result<(Arc<File>, &'a OsStr)> {
-        let mut folder = Arc::clone(&self.folder);
-        for name in path.parent().into_iter().flatten() {
-            folder = Arc::new(open_in(&folder, name, OFlags::DIRECTORY)?);
+        let parent = path.parent().unwrap_or(path);
+        let mut last = self.last.lock();
+        if last.0 != parent {
+            let mut folder = Arc::clone(&self.folder);
+            for name in parent {
+                folder = Arc::new(open_in(&folder, name, OFlags::DIRECTORY)?);
+            }
+            *last = (parent.to_owned(), folder);
         }
-        Ok((folder, path.file_name().unwrap_or(".".as_ref())))
+        Ok((Arc::clone(&last.1), path.file_name().unwrap_or(".".as_ref())))
     }
 
     pub(super) fn open(&self, path: &Path, flags: OFlags) -> io::Result<File> {

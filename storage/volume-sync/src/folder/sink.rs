@@ -214,9 +214,9 @@ impl Sink for FolderSink {
             }
             pass.missing = pass.missing.checked_sub(blocks.mask.count().into()).ok_or(Error::Protocol)?;
             let file = pass.root.open(&piece.path, OFlags::WRONLY)?;
-            blocks.unpack(|offset, block| {
-                let length = BLOCK.min(span.length() as usize - offset);
-                Ok(file.write_all_at(&block[..length], span.start + offset as u64)?)
+            blocks.unpack(|offset, run| {
+                let length = run.len().min(span.length() as usize - offset);
+                Ok(file.write_all_at(&run[..length], span.start + offset as u64)?)
             })?;
             pass.after.insert(&piece.path, span, blocks.digests.id());
             attributes::apply(&file, &piece.attributes)

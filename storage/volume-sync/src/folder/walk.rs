@@ -4,7 +4,6 @@ use std::{
     collections::BTreeSet,
     ffi::{OsStr, OsString},
     fs::{File, Metadata},
-    io,
     os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
     path::{Path, PathBuf},
 };
@@ -27,8 +26,6 @@ pub(super) struct Walk {
     /// The current folder and those above it, with the names that are left.
     folders: Vec<(PathBuf, BTreeSet<OsString>)>,
     names: u64,
-    /// The folder of the last path, which is usually that of the next one too.
-    last: Option<(PathBuf, Root)>,
 }
 
 pub(super) struct Found {
@@ -41,7 +38,7 @@ pub(super) struct Found {
 impl Walk {
     pub(super) fn new(root: &Root, below: RelativePath) -> Self {
         let folders = vec![(PathBuf::new(), [OsString::new()].into())];
-        Self { root: root.clone(), below, folders, names: 0, last: None }
+        Self { root: root.clone(), below, folders, names: 0 }
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Found>, Error> {
@@ -59,22 +56,10 @@ impl Walk {
         Ok(None)
     }
 
-    fn find(&mut self, path: &Path, flags: OFlags) -> io::Result<Option<(File, Metadata)>> {
-        let Some((folder, name)) = path.parent().filter(|folder| folder.parent().is_some()).zip(path.file_name())
-        else {
-            return self.root.find(path, flags);
-        };
-        if self.last.as_ref().is_none_or(|(last, _)| last != folder) {
-            let found = self.root.find(folder, OFlags::DIRECTORY)?;
-            self.last = found.map(|(file, _)| (folder.to_owned(), Root { folder: file.into(), record: None }));
-        }
-        self.last.as_ref().map_or(Ok(None), |(_, folder)| folder.find(name.as_ref(), flags))
-    }
-
     fn visit(&mut self, path: RelativePath) -> Result<Option<Found>, Error> {
-        let mut found = self.find(&path, system::files::METADATA_ONLY)?;
+        let mut found = self.root.find(&path, system::files::METADATA_ONLY)?;
         if found.as_ref().is_some_and(|(_, metadata)| metadata.is_file() || metadata.is_dir()) {
-            found = self.find(&path, OFlags::RDONLY)?;
+            found = self.root.find(&path, OFlags::RDONLY)?;
         }
         let Some((file, metadata)) = found else { return Ok(None) };
         if metadata.is_dir() {

@@ -9,7 +9,10 @@ use std::{
     io::{BufReader, BufWriter, Read, Seek as _},
     ops::Range,
     os::unix::ffi::OsStrExt as _,
+    panic::resume_unwind,
     path::{Path, PathBuf},
+    sync::mpsc,
+    thread,
 };
 
 use archive::{Entry, Special, Unreadable};
@@ -28,6 +31,11 @@ use crate::{
 /// The mode of folders that the archive only implies.
 const FOLDER_MODE: u32 = 0o755;
 const INVALID: &str = "is invalid, or conflicts with an earlier entry";
+/// The most chunks that wait to be stored: 16 MiB.
+const UNSTORED_CHUNKS: usize = 64;
+
+/// Takes the chunks to store, with their digests.
+type ToStore = mpsc::SyncSender<(Digests, Vec<u8>)>;
 
 /// The entries that have been read.
 struct Entries {
@@ -49,25 +57,16 @@ struct Tree {
 }
 
 pub(super) fn read(chunks: Chunks, snapshot: PathBuf, input: &mut dyn Read, strip: usize) -> Result<Summary, Error> {
-    let mut input = compression::open(input)?;
     let mut entries = Entries::new(chunks.clone())?;
-    let mut common: Option<PathBuf> = None;
-    archive::read_exactly(&mut input, |mut entry| {
-        if entry.details.special == Some(Special::Comment) || strip > 0 && !shorten(&mut entry, strip)? {
-            return Ok(());
-        }
-        let top: PathBuf = entry.path.components().take(1).collect();
-        common = Some(if common.as_ref().is_none_or(|known| *known == top) { top } else { PathBuf::new() });
-        match entries.add(&mut entry) {
-            Err(Error::Protocol) => Err(refusal(&entry.path, INVALID)),
-            result => result,
-        }
+    // Compressing and storing the chunks takes longer than reading and hashing them, so it gets its own thread.
+    let common = thread::scope(|scope| {
+        let (to_store, unstored) = mpsc::sync_channel(UNSTORED_CHUNKS);
+        let storing = thread::Builder::new().spawn_scoped(scope, || {
+            unstored.into_iter().try_for_each(|(digests, chunk)| store(&chunks, digests, chunk))
+        })?;
+        let common = entries.read(input, strip, to_store);
+        storing.join().unwrap_or_else(|panic| resume_unwind(panic)).and(common)
     })?;
-    // A header that was overwritten with zeros looks like the end marker. The checksum of the compression also comes last.
-    if compression::skip_zeros(&mut input).map_err(Unreadable::Input)? {
-        return Err(Unreadable::Invalid.into());
-    }
-    let common = common.ok_or_else(|| Error::Archive("the archive is empty".to_owned()))?;
 
     let mut tree = Tree { sink: StoreSink::new(chunks, snapshot), outline: Outline::default() };
     tree.sink.prepare(vec![(VolumeId::ONLY, 0)])?;
@@ -79,6 +78,14 @@ pub(super) fn read(chunks: Chunks, snapshot: PathBuf, input: &mut dyn Read, stri
     tree.sink.end_pass()?;
     tree.sink.commit()?;
     tree.outline.finish()
+}
+
+fn store(chunks: &Chunks, digests: Digests, chunk: Vec<u8>) -> Result<(), Error> {
+    if chunks.header(digests.id()).is_some() {
+        return Ok(());
+    }
+    let mask = digests.non_zero();
+    chunks.add(Blocks::select(digests, mask, &chunk)?, None)
 }
 
 impl Entries {
@@ -94,7 +101,29 @@ impl Entries {
         })
     }
 
-    fn add(&mut self, entry: &mut Entry<'_>) -> Result<(), Error> {
+    /// Reads a whole archive. Returns the first part that all of its paths have, or else the empty path.
+    fn read(&mut self, input: &mut dyn Read, strip: usize, to_store: ToStore) -> Result<PathBuf, Error> {
+        let mut input = compression::open(input)?;
+        let mut common: Option<PathBuf> = None;
+        archive::read_exactly(&mut input, |mut entry| {
+            if entry.details.special == Some(Special::Comment) || strip > 0 && !shorten(&mut entry, strip)? {
+                return Ok(());
+            }
+            let top: PathBuf = entry.path.components().take(1).collect();
+            common = Some(if common.as_ref().is_none_or(|known| *known == top) { top } else { PathBuf::new() });
+            match self.add(&mut entry, &to_store) {
+                Err(Error::Protocol) => Err(refusal(&entry.path, INVALID)),
+                result => result,
+            }
+        })?;
+        // A header that was overwritten with zeros looks like the end marker. The checksum of the compression also comes last.
+        if compression::skip_zeros(&mut input).map_err(Unreadable::Input)? {
+            return Err(Unreadable::Invalid.into());
+        }
+        common.ok_or_else(|| Error::Archive("the archive is empty".to_owned()))
+    }
+
+    fn add(&mut self, entry: &mut Entry<'_>, to_store: &ToStore) -> Result<(), Error> {
         check_readable(entry)?;
         let kind = match &entry.kind {
             archive::Kind::Outside => return Err(refusal(&entry.path, "points outside the volume")),
@@ -119,11 +148,11 @@ impl Entries {
         if self.latest.len().max(self.hard_link_targets.len()) as u64 > MAX_FILES {
             return Err(Error::TooManyFiles);
         }
-        if entry.size > 0 { self.add_file(&piece, entry) } else { self.push(&piece) }
+        if entry.size > 0 { self.add_file(&piece, entry, to_store) } else { self.push(&piece) }
     }
 
     /// Stores the chunks of a file that have data, and describes the rest as holes.
-    fn add_file(&mut self, file: &Piece, entry: &mut Entry<'_>) -> Result<(), Error> {
+    fn add_file(&mut self, file: &Piece, entry: &mut Entry<'_>, to_store: &ToStore) -> Result<(), Error> {
         let file_size = entry.size;
         let part = |span| Piece { kind: Kind::File(span), ..file.clone() };
         let mut extents = VecDeque::from(std::mem::take(&mut entry.extents));
@@ -136,9 +165,8 @@ impl Entries {
             if span.is_zero() {
                 continue;
             }
-            if self.chunks.header(span.digests.id()).is_none() {
-                self.chunks.add(Blocks::select(span.digests.clone(), span.digests.non_zero(), &chunk)?, None)?;
-            }
+            // If the other thread has failed, its error replaces this one.
+            to_store.send((span.digests.clone(), chunk)).or(Err(Error::Disconnected))?;
             if described < start {
                 self.push(&part(hole(file_size, described..start)))?;
             }
