@@ -185,6 +185,8 @@ struct Connection {
     peer: NodeId,
     /// Whether this node dialled.
     dialled: bool,
+    /// Shared with its [`Peer`]. Each new connection looks at all others, which would be slow with a lookup for each.
+    is_trusted: Arc<AtomicBool>,
     /// Timer after which the connection counts as dead; each returned ping resets it. `None` once it has expired, since
     /// the queue then reuses its key.
     timeout: Option<Key>,

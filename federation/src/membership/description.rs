@@ -93,7 +93,8 @@ impl OwnDomain {
         }
 
         // Each supernode reports its own addresses to its peers, so this node is up to date on the connected ones.
-        for (node, _) in self.members.iter().filter(|(node, _)| self.is_own_supernode(now, node)) {
+        let certified = self.members.iter().filter(|(_, member)| member.role() == Role::Supernode);
+        for (node, _) in certified.filter(|(node, _)| self.is_live(now, node)) {
             let described = supernodes.entry(*node).or_default();
             let reported = self.outer_addresses_of(node).unwrap_or_default();
             if !reported.is_empty() && (described.is_empty() || peers.is_connected(node)) {

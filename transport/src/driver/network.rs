@@ -193,6 +193,7 @@ impl Driver {
         let entry = Connection {
             peer,
             dialled,
+            is_trusted: Arc::clone(&state.is_trusted),
             timeout: Some(timer),
             address: address.clone(),
             relay,
@@ -262,7 +263,7 @@ impl Driver {
     /// Closes connections of untrusted peers if there are too many: the oldest of the address with the most. Keys are free, so a party
     /// with many keys must not lock out trusted peers, nor other untrusted ones, which may be new nodes.
     fn limit_untrusted(&mut self) {
-        let is_untrusted = |entry: &Connection| !entry.dialled && !self.trusted.contains(&entry.peer);
+        let is_untrusted = |entry: &Connection| !entry.dialled && !entry.is_trusted.load(Ordering::Relaxed);
         let mut newer = BTreeMap::<_, usize>::new();
         let untrusted =
             self.connections.iter().rev().filter(|(_, entry)| is_untrusted(entry)).map(|(connection, entry)| {
