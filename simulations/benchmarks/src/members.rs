@@ -141,7 +141,7 @@ pub(crate) async fn join(node: &Node) -> anyhow::Result<Handle> {
             let is_hello = codec::decode::<RequestMessage>(&body)
                 .is_ok_and(|message| matches!(message.request, Request::Hello(_)));
             let response = match &hello {
-                Some(hello) if is_hello => Response::Hello(hello.clone()),
+                Some(hello) if is_hello => Response::Hello(Hello { now: now(), ..hello.clone() }),
                 _ => Response::Noted,
             };
             let message = ResponseMessage { answer: response, steps: Vec::new() };

@@ -37,10 +37,11 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         let script = server("8080");
         let submit =
             ["submit", "--name=app", "--image", IMAGE, "--volume=data:/data", "--", BUSYBOX, "sh", "-c", &script];
-        let [upload, export, import, copy] = medians(async || {
+        let [upload, export, input, import, copy] = medians(async || {
             run(&submit).await?;
             let upload = run(&["cp", &format!("{}/.", data.display()), "app:/data"]).await?;
             let export = run(&["volume", "export", "app/data", &archive]).await?;
+            let input = exec_with_input(pair, archive.as_ref()).await?;
             run(&["delete", "app", "--delete-data", "--wait"]).await?;
 
             run(&submit).await?;
@@ -48,18 +49,30 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             let import = run(&["volume", "import", "app/data", &archive]).await?;
             run(&["delete", "app", "--delete-data", "--wait"]).await?;
             fs::remove_file(&archive)?;
-            Ok([upload, export, import, rsync.copy(&data).await?])
+            Ok([upload, export, input, import, rsync.copy(&data).await?])
         })
         .await?;
         let stop = stop_with_mount(pair, &data).await?;
         Ok(vec![
             Row::beside("`cp` of 380 MB in 20,000 files into a volume, beside rsync", upload, copy, 2.0),
             Row::beside("exporting that volume while it runs, beside rsync", export, copy, 2.0),
+            Row::beside("passing that archive to `exec`, beside rsync", input, copy, 1.0),
             Row::beside("importing that archive, beside rsync", import, copy, 2.0),
             Row::beside("stopping a service that has added a file to such a mount, beside rsync", stop, copy, 1.0),
         ])
     })
     .await
+}
+
+async fn exec_with_input(pair: &Pair, file: &Path) -> anyhow::Result<Duration> {
+    let mut command = pair.borrower.program();
+    command.args(["exec", "app", "--", BUSYBOX, "wc", "-c"]).stdin(fs::File::open(file)?);
+    let begun = Instant::now();
+    let ended = command.output().await?;
+    let took = begun.elapsed();
+    let count = String::from_utf8_lossy(&ended.stdout).trim().parse();
+    anyhow::ensure!(count == Ok(file.metadata()?.len()), "the command hasn't read all of its input: {ended:?}");
+    Ok(took)
 }
 
 /// Returns the time until the one file that a service has written to a mounted folder is home.
