@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `chunks.rs`, `snapshot.rs` | the two kinds of files in a store |
+//! | `originals.rs` | the files outside of it that have some of its chunks |
 //! | `source.rs`, `sink.rs` | reads a snapshot; writes one |
 //! | `import.rs`, `export.rs` | turns a tar archive into a snapshot; the reverse |
 //! | `compression.rs` | recognises an archive's format, and decompresses it |
@@ -11,6 +12,7 @@ mod chunks;
 mod compression;
 mod export;
 mod import;
+mod originals;
 mod sink;
 mod snapshot;
 mod source;
@@ -25,7 +27,7 @@ use std::{
 };
 
 pub use self::export::Holes;
-use self::{chunks::Chunks, sink::StoreSink, snapshot::Snapshot, source::StoreSource};
+use self::{chunks::Chunks, originals::Originals, sink::StoreSink, snapshot::Snapshot, source::StoreSource};
 use crate::{Error, Summary, VolumeId, Volumes, server::Server};
 
 /// Its methods block, except for those that return [`Volumes`].
@@ -48,7 +50,7 @@ impl Store {
             TryLockError::WouldBlock => Error::Busy,
             TryLockError::Error(error) => error.into(),
         })?;
-        Ok(Self { snapshots, chunks: Chunks { folder: chunks, keep_free, lock: Arc::new(lock), are_temporary: false } })
+        Ok(Self { snapshots, chunks: Chunks::new(chunks, keep_free, lock) })
     }
 
     /// Opens a store whose snapshot is read straight away. Unless it has data from an earlier attempt, its chunks aren't synced, and
@@ -59,10 +61,17 @@ impl Store {
         Ok(store)
     }
 
+    /// Lets a new temporary store do without the chunks that files of this machine have too. `open` returns the file for a path of the
+    /// volume. The source learns whether that file has what it offers, and the snapshot can only be read as an archive.
+    #[must_use]
+    pub fn with_originals(mut self, open: impl Fn(&Path) -> Option<File> + Send + Sync + 'static) -> Self {
+        self.chunks.originals = Originals(Some(Arc::new(open)));
+        self
+    }
+
     /// Opens a store without locking it, only for reading. That fails if the snapshot is removed meanwhile.
     pub fn open_to_read(folder: &Path) -> Result<Self, Error> {
-        let lock = Arc::new(File::open(folder)?);
-        let chunks = Chunks { folder: folder.join("chunks"), keep_free: u64::MAX, lock, are_temporary: false };
+        let chunks = Chunks::new(folder.join("chunks"), u64::MAX, File::open(folder)?);
         Ok(Self { snapshots: folder.join("snapshots"), chunks })
     }
 
@@ -111,7 +120,17 @@ impl Store {
 
     /// Writes one volume of a snapshot as a tar archive. After a failure, the archive has no end marker.
     pub fn write_tar(&self, name: &str, volume: VolumeId, holes: Holes, mut output: impl Write) -> Result<(), Error> {
-        export::write(self.reader(name), volume, holes, &mut output)
+        export::write(self.reader(name), volume, holes, &|_| true, &mut output)
+    }
+
+    /// Like [`Self::write_tar`] for [`VolumeId::ONLY`] and [`Holes::Zeros`], but leaves out the regular files that aren't wanted.
+    pub fn write_files(
+        &self,
+        name: &str,
+        is_wanted: impl Fn(&Path) -> bool,
+        mut output: impl Write,
+    ) -> Result<(), Error> {
+        export::write(self.reader(name), VolumeId::ONLY, Holes::Zeros, &is_wanted, &mut output)
     }
 
     fn reader(&self, name: &str) -> StoreSource {

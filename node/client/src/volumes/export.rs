@@ -15,7 +15,7 @@ use super::{
     output::Output,
     remote::{self, Patience},
     select,
-    staging::{self, SNAPSHOT},
+    staging::{self, Archive, SNAPSHOT},
 };
 use crate::{Client, error::WrongUsage, events::Metered};
 
@@ -41,39 +41,40 @@ pub async fn export(client: &Client, patience: Patience, volume: &Volume, output
             temporary.path()
         }
     };
-    let store = download(client, patience, volume, Path::new(""), folder).await;
-    if store.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(Error::NotFound | Error::Incomplete))) {
+    let cannot = || format!("cannot export {}", volume.name);
+    let store = staging::open(folder).with_context(cannot)?;
+    let downloaded = download(client, patience, volume, Path::new(""), &store, folder).await;
+    if downloaded.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(Error::NotFound | Error::Incomplete)))
+    {
         // There is nothing to resume.
         let _ = std::fs::remove_dir_all(folder);
     }
-    let store = store.with_context(|| format!("cannot export {}", volume.name))?;
+    downloaded.with_context(cannot)?;
     save(client, output, move |to| Ok(store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, to)?)).await
 }
 
-/// Returns a file or folder of a volume as an archive, which can be read for as long as the temporary folder exists. After an
-/// error, the archive lacks its end marker.
+/// Returns a file or folder of a volume as an archive, which can be read for as long as the temporary folder exists.
 pub async fn part(
     client: &Client,
     patience: Patience,
     volume: &Volume,
     inner: &Path,
-) -> anyhow::Result<(io::PipeReader, TempDir)> {
+) -> anyhow::Result<(Archive, TempDir)> {
     let folder = staging::temporary()?;
-    let store = download(client, patience, volume, inner, folder.path()).await?;
-    let (reader, writer) = io::pipe()?;
-    tokio::task::spawn_blocking(move || store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, writer));
-    Ok((reader, folder))
+    let store = staging::open(folder.path())?;
+    download(client, patience, volume, inner, &store, folder.path()).await?;
+    Ok((Archive::of(store, |_| true)?, folder))
 }
 
-/// Copies the files at `inner` into a store in `folder`.
-pub async fn download(
+/// Copies the files at `inner` into a store, which is in `folder`.
+pub(super) async fn download(
     client: &Client,
     patience: Patience,
     volume: &Volume,
     inner: &Path,
+    store: &Store,
     folder: &Path,
-) -> anyhow::Result<Store> {
-    let store = staging::open(folder)?;
+) -> anyhow::Result<()> {
     let attempt = async |client: &Client, progress: &Progress| {
         let source = &remote::connect(client, volume, false).await?.below(inner);
         let volumes = &[(daemon::volumes::id_in(&source.list().await?, &volume.key), VolumeId::ONLY)];
@@ -81,7 +82,7 @@ pub async fn download(
         copied.map_err(|error| staging::explain(error, folder))
     };
     staging::note_skipped(client, &patience.retry(client, &format!("copying {}", volume.name), attempt).await?);
-    Ok(store)
+    Ok(())
 }
 
 async fn save(

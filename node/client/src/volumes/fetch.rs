@@ -5,11 +5,13 @@
 //! | file | purpose |
 //! |---|---|
 //! | `changes.rs` | applies the changes in a volume to the user's folder |
+//! | `originals.rs` | finds the user's files that needn't be fetched |
 
 mod changes;
+mod originals;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
@@ -24,14 +26,13 @@ use kernel::{Digest, IntentId, Span};
 use pod_files::merge::FETCHED;
 use tempfile::NamedTempFile;
 use tokio::task::spawn_blocking;
-use volume_sync::{Holes, VolumeId};
 
 use self::changes::{Home, Known};
 use super::{
     export,
     remote::{self, Patience},
     select,
-    staging::{self, SNAPSHOT},
+    staging::{self, Archive},
 };
 use crate::{
     Client,
@@ -45,6 +46,8 @@ use crate::{
 
 /// Enough for a connection to come back.
 const CHECK_PATIENCE: Patience = Patience { timeout: Span::secs(15) };
+/// As much as a pipe holds.
+const BUFFER: usize = 64 << 10;
 
 /// The absolute paths of a workload's writable mounts, by their names in the workload.
 pub type Paths = BTreeMap<String, PathBuf>;
@@ -153,23 +156,8 @@ async fn bring(
     mount: &Mounted,
     path: &Path,
 ) -> anyhow::Result<()> {
-    let temporary = staging::temporary()?;
-    let store = match export::download(client, patience, volume, Path::new(""), temporary.path()).await {
-        // Its workload may have failed before the volume was created.
-        Err(error) if error.downcast_ref() == Some(&volume_sync::Error::NotFound) => {
-            client.note(&format!("the provider has no copy of {}", mount.path.cell()));
-            return mark_home(client, intent, volume).await;
-        }
-        store => store?,
-    };
-    let open = move || {
-        let (reader, writer) = io::pipe()?;
-        let store = store.clone();
-        std::thread::spawn(move || store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, writer));
-        Ok(io::BufReader::new(reader))
-    };
     let file = known_file(path, volume, mount)?;
-    let mut known: Known = file.read_json()?.unwrap_or_default();
+    let known: Known = file.read_json()?.unwrap_or_default();
     let relative = std::env::current_dir()
         .ok()
         .filter(|current| current.parent().is_some())
@@ -178,6 +166,22 @@ async fn bring(
         path: relative.map_or_else(|| path.to_owned(), |relative| Path::new(".").join(relative)).components().collect(),
         is_file: mount.is_file,
         is_outdated: volume.mounts.is_empty() && volume.names().1.ends_with(".old"),
+    };
+    let (list, compared) = (sent_file(path, &intent.name)?, home.clone());
+    let (opener, mut known) = spawn_blocking(move || (originals::opener(&list, compared, &known), known)).await?;
+    let temporary = staging::temporary()?;
+    let store = staging::open(temporary.path())?.with_originals(opener);
+    match export::download(client, patience, volume, Path::new(""), &store, temporary.path()).await {
+        // Its workload may have failed before the volume was created.
+        Err(error) if error.downcast_ref() == Some(&volume_sync::Error::NotFound) => {
+            client.note(&format!("the provider has no copy of {}", mount.path.cell()));
+            return mark_home(client, intent, volume).await;
+        }
+        downloaded => downloaded?,
+    }
+    let open = move |files: Option<BTreeSet<PathBuf>>| {
+        let is_wanted = move |name: &Path| files.as_ref().is_none_or(|files| files.contains(name));
+        Archive::of(store.clone(), is_wanted).map(|archive| io::BufReader::with_capacity(BUFFER, archive))
     };
     let mut delivery = Delivery::new(intent.name.clone(), intent.id, mount.created_at);
     let reporter = Arc::clone(&client.reporter);
@@ -218,6 +222,14 @@ pub fn remember(id: IntentId, new: Paths) -> anyhow::Result<()> {
     paths.extend(new);
     let file = paths_file(id)?;
     file.write_json(&paths).with_context(|| format!("cannot write {}", file.path().display()))
+}
+
+/// Stores which files of a mount are about to be sent, if it is one of these writable ones.
+pub fn remember_sent(application: &str, paths: &Paths, local: &LocalMount) -> anyhow::Result<()> {
+    if paths.values().any(|path| *path == local.path) {
+        originals::remember(&sent_file(&local.path, application)?, &local.listing);
+    }
+    Ok(())
 }
 
 /// Returns whether files have ever come home to a path.
@@ -271,6 +283,10 @@ fn paths_file(id: IntentId) -> anyhow::Result<SmallFile> {
 fn known_file(path: &Path, volume: &Volume, mount: &Mounted) -> anyhow::Result<SmallFile> {
     let name = Digest::of(format!("{} {}", volume.names().1, mount.created_at.0).as_bytes());
     Ok(SmallFile::new(folder_of(path)?.join(format!("{name}.json"))))
+}
+
+fn sent_file(path: &Path, application: &str) -> anyhow::Result<PathBuf> {
+    Ok(folder_of(path)?.with_extension(format!("{}.sent", Digest::of(application.as_bytes()))))
 }
 
 fn folder_of(path: &Path) -> anyhow::Result<PathBuf> {

@@ -3,8 +3,10 @@
 use std::{
     env,
     fs::Permissions,
+    io::{self, PipeReader, Read},
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
+    thread::{self, JoinHandle},
 };
 
 use anyhow::Context as _;
@@ -20,6 +22,31 @@ use crate::{
 pub(super) const SNAPSHOT: &str = "volume";
 /// Space that stays free for other programs, such as the daemon.
 const KEEP_FREE: u64 = 256 << 20;
+
+/// The snapshot as a tar archive.
+pub struct Archive {
+    bytes: PipeReader,
+    writing: Option<JoinHandle<Result<(), Error>>>,
+}
+
+impl Archive {
+    /// Leaves out the regular files that aren't wanted.
+    pub(super) fn of(store: Store, is_wanted: impl Fn(&Path) -> bool + Send + 'static) -> io::Result<Self> {
+        let (bytes, writer) = io::pipe()?;
+        let writing = thread::Builder::new().spawn(move || store.write_files(SNAPSHOT, is_wanted, writer))?;
+        Ok(Self { bytes, writing: Some(writing) })
+    }
+}
+
+impl Read for Archive {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.bytes.read(buffer)?;
+        match self.writing.take_if(|_| count == 0 && !buffer.is_empty()).map(JoinHandle::join) {
+            Some(Ok(Err(error))) => Err(io::Error::other(error)),
+            _ => Ok(count),
+        }
+    }
+}
 
 /// Creates a private folder that is removed when it is dropped. It avoids `/tmp`, which is often in memory.
 pub(super) fn temporary() -> anyhow::Result<TempDir> {

@@ -253,6 +253,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     }
     for ((Described { intent, sent, .. }, mounts), client) in intents.iter_mut().zip(mounts).zip(&clients) {
         for mut mount in mounts {
+            fetch::remember_sent(&intent.name, &sent.writable, &mount)?;
             let _list = fetch::add_fetched(client, &intent.name, &sent.writable, &mut mount).await?;
             if let Some(warning) = mount.store_for(client, intent).await? {
                 terminal::eprint_line(&warning.cell());

@@ -11,6 +11,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
+use super::originals::Originals;
 use crate::{
     Error,
     blocks::{BLOCK, Blocks, CHUNK, Digest, Digests},
@@ -27,6 +28,7 @@ pub(super) struct Chunks {
     pub(super) lock: Arc<File>,
     /// Whether this process has written all of them, and needs them only until it ends.
     pub(super) are_temporary: bool,
+    pub(super) originals: Originals,
 }
 
 /// The start of a chunk's file. Its [`Blocks`] follow.
@@ -38,6 +40,10 @@ pub(super) struct Header {
 }
 
 impl Chunks {
+    pub(super) fn new(folder: PathBuf, keep_free: u64, lock: File) -> Self {
+        Self { folder, keep_free, lock: Arc::new(lock), are_temporary: false, originals: Originals::default() }
+    }
+
     /// Returns `None` if the chunk is missing, or a crash has left it empty.
     pub(super) fn header(&self, id: Digest) -> Option<Header> {
         self.open(id).ok().map(|(header, _)| header)
@@ -154,8 +160,8 @@ fn patch(chunk: &mut Vec<u8>, blocks: &Blocks) -> Result<(), Error> {
     if chunk.is_empty() {
         *chunk = vec![0; blocks.digests.count() * BLOCK];
     }
-    blocks.unpack(|offset, block| {
-        chunk.get_mut(offset..offset + BLOCK).ok_or(Error::Protocol)?.copy_from_slice(block);
+    blocks.unpack(|offset, run| {
+        chunk.get_mut(offset..offset + run.len()).ok_or(Error::Protocol)?.copy_from_slice(run);
         Ok(())
     })
 }

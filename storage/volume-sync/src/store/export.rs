@@ -4,11 +4,12 @@ use std::{
     io::{self, BufWriter, Read as _, Write},
     ops::Range,
     os::unix::ffi::OsStrExt as _,
+    path::Path,
 };
 
 use tar::{Builder, EntryType, Header};
 
-use super::source::StoreSource;
+use super::{chunks::Chunks, source::StoreSource};
 use crate::{
     Error, VolumeId,
     blocks::Digest,
@@ -18,6 +19,8 @@ use crate::{
 
 /// The unit of a tar archive.
 const RECORD: u64 = 512;
+/// As much as a pipe holds.
+const BUFFER: usize = 64 << 10;
 
 /// What an archive has in place of the holes of sparse files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,9 +38,10 @@ pub(super) fn write(
     mut source: StoreSource,
     volume: VolumeId,
     holes: Holes,
+    is_wanted: &dyn Fn(&Path) -> bool,
     output: &mut dyn Write,
 ) -> Result<(), Error> {
-    let mut output = BufWriter::new(output);
+    let mut output = BufWriter::with_capacity(BUFFER, output);
     source.start_scan(volume, RelativePath::default())?;
     let mut parts = Vec::new();
     while let Some(piece) = source.scan()? {
@@ -45,6 +49,9 @@ pub(super) fn write(
             output.write_all(&headers(&piece, 0, &[])?)?;
             continue;
         };
+        if !is_wanted(&piece.path) {
+            continue;
+        }
         parts.push((span.start..span.end, (!span.is_zero()).then(|| span.digests.id())));
         if span.end < span.file_size {
             continue;
@@ -57,12 +64,24 @@ pub(super) fn write(
             output.write_all(&headers(&piece, span.file_size, &[])?)?;
         }
         for (range, chunk) in parts.drain(..) {
-            let bytes = chunk.map(|id| source.chunks.load(id)).transpose()?.unwrap_or_default();
+            let bytes = chunk.map(|id| load(&source.chunks, &piece.path, &range, id)).transpose()?.unwrap_or_default();
             let length = (range.end - range.start).next_multiple_of(RECORD);
-            io::copy(&mut bytes.as_slice().chain(io::repeat(0)).take(length), &mut output)?;
+            // A chunk is padded to whole blocks, so only a hole lacks bytes.
+            let data = bytes.get(..length as usize).unwrap_or(&bytes);
+            output.write_all(data)?;
+            io::copy(&mut io::repeat(0).take(length - data.len() as u64), &mut output)?;
         }
     }
     Ok(archive::write_end(&mut output)?)
+}
+
+fn load(chunks: &Chunks, path: &Path, range: &Range<u64>, id: Digest) -> Result<Vec<u8>, Error> {
+    match chunks.load(id) {
+        Err(Error::Damaged) if chunks.originals.0.is_some() => {
+            chunks.originals.load(path, range, id).ok_or(Error::Changed)
+        }
+        loaded => loaded,
+    }
 }
 
 /// Returns the headers and the map of a file that only has data in these parts.

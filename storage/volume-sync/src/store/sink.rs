@@ -94,6 +94,9 @@ impl Sink for StoreSink {
             self.bases()?.insert(&piece.path, span, id);
             return Ok(Mask::default());
         }
+        if self.chunks.originals.load(&piece.path, &(span.start..span.end), id).is_some() {
+            return Ok(Mask::default());
+        }
         Ok(span.digests.missing_in(&self.base(piece, span)?.map(|base| base.digests).unwrap_or_default()))
     }
 

@@ -113,3 +113,31 @@ async fn damage_in_a_temporary_store_fails_its_archive_and_a_later_attempt_repai
     copy(&local(&volume), &store.sink("a")).await.unwrap();
     store.write_tar("a", ONLY, Holes::Zeros, Vec::new()).unwrap();
 }
+
+#[tokio::test]
+async fn only_what_the_originals_lack_travels_and_their_archive_is_whole() {
+    let [volume, home, folder, plain] = folders();
+    let chunk = crate::blocks::CHUNK as usize;
+    for side in [&volume, &home] {
+        fs::write(side.path().join("same"), noise(1, 3000)).unwrap();
+        fs::write(side.path().join("edited"), noise(2, 3 * chunk)).unwrap();
+    }
+    write_at(&volume.path().join("edited"), chunk as u64, b"edit").unwrap();
+    fs::write(volume.path().join("new"), noise(3, 500)).unwrap();
+    let root = home.path().to_owned();
+    let store = Store::temporary(folder.path(), 0).unwrap();
+    let store = store.with_originals(move |name| fs::File::open(root.join(name)).ok());
+    assert_eq!(copy(&local(&volume), &store.sink("a")).await, Ok(chunk as u64 + 500));
+
+    let archive = |store: &Store| {
+        let mut bytes = Vec::new();
+        store.write_tar("a", ONLY, Holes::Zeros, &mut bytes).map(|()| bytes)
+    };
+    let plain = Store::temporary(plain.path(), 0).unwrap();
+    copy(&local(&volume), &plain.sink("a")).await.unwrap();
+    assert!(archive(&store).unwrap() == archive(&plain).unwrap());
+
+    write_at(&home.path().join("same"), 0, b"edit").unwrap();
+    assert_eq!(archive(&store).err(), Some(Error::Changed));
+    store.write_files("a", |name| name != Path::new("same"), Vec::new()).unwrap();
+}

@@ -45,6 +45,7 @@ pub(super) struct Known {
 }
 
 /// The user's side of a mount.
+#[derive(Clone)]
 pub(super) struct Home {
     pub(super) path: PathBuf,
     pub(super) is_file: bool,
@@ -102,6 +103,10 @@ impl Contents {
 }
 
 impl Known {
+    pub(super) fn all_written(&self) -> impl Iterator<Item = (&Path, Digest)> {
+        self.written.iter().map(|(name, digest)| (Path::new(name), *digest))
+    }
+
     fn written(&self, name: &Path) -> Option<Digest> {
         self.written.get(name.to_str()?).copied()
     }
@@ -117,13 +122,15 @@ impl Known {
 
 impl Home {
     /// Applies the changes in the archive that `open` reads, and adds them to what is `known`. Returns notes for the user.
+    ///
+    /// If `open` gets the names of files, it may leave out the others.
     pub(super) fn apply<R: Read>(
         &self,
-        open: impl Fn() -> io::Result<R>,
+        open: impl Fn(Option<BTreeSet<PathBuf>>) -> io::Result<R>,
         known: &mut Known,
         delivery: &mut Delivery,
     ) -> anyhow::Result<Vec<String>> {
-        let mut volume = Contents::read(open()?)?;
+        let mut volume = Contents::read(open(None)?)?;
         if self.is_file {
             volume.files.retain(|name, _| name == Path::new(SINGLE_FILE));
             volume.modes.retain(|name, _| name == Path::new(SINGLE_FILE));
@@ -163,10 +170,11 @@ impl Home {
             let shown = self.path.display();
             notes.push(format!("{shown} has changed here too, so the provider's copy was saved in {}", path.display()));
             let apart = Self { path, ..*self };
-            apart.write(open()?, &volume, (&volume.files, mode_of), &Versions::new(), known, delivery)?;
+            apart.write(open(None)?, &volume, (&volume.files, mode_of), &Versions::new(), known, delivery)?;
         } else {
             notes.extend(self.remove_deleted(&volume, &base, known).with_context(|| cannot_write(&self.path))?);
-            self.write(open()?, &volume, (&wanted, mode_of), &base, known, delivery)?;
+            let needed = wanted.keys().chain(volume.aliases.keys()).cloned().collect();
+            self.write(open(Some(needed))?, &volume, (&wanted, mode_of), &base, known, delivery)?;
             notes.extend(list("could not set the permissions of", self.set_modes(&volume, &modes, known), 3));
             let files = count(wanted.len(), "file");
             notes.extend((!wanted.is_empty()).then(|| format!("fetched {files} to {}", self.path.display())));
@@ -316,7 +324,7 @@ impl Home {
         self.local(name).iter().any(is_trusted)
     }
 
-    fn local(&self, name: &Path) -> PathBuf {
+    pub(super) fn local(&self, name: &Path) -> PathBuf {
         if self.is_file { self.path.clone() } else { self.path.join(name) }
     }
 
@@ -330,7 +338,7 @@ impl Home {
     }
 
     /// Returns the digest of the user's file or link.
-    fn version(&self, name: &Path) -> Option<Digest> {
+    pub(super) fn version(&self, name: &Path) -> Option<Digest> {
         let path = self.local(name);
         match fs::read_link(&path) {
             Ok(target) => Some(digest_of_symlink(&target)),

@@ -75,7 +75,7 @@ impl Mount {
         let archive = archive.into_inner().unwrap();
         let home = Home { path: self.path("home"), is_file: false, is_outdated: false };
         let mut delivery = Delivery::new("app".into(), IntentId([1; 16]), Time::default());
-        home.apply(|| Ok(&*archive), &mut self.known, &mut delivery).unwrap();
+        home.apply(|_| Ok(&*archive), &mut self.known, &mut delivery).unwrap();
         self.files("home")
     }
 }
