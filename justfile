@@ -82,7 +82,7 @@ bench-large: (bench "many-members" "many-partners" "many-contracts" "many-intent
 
 # Where a daemon spends its time, such as `just flame messages sc` (wants perf and inferno)
 flame part node:
-    .ci/flame {{ part }} {{ node }}
+    simulations/benchmarks/flame {{ part }} {{ node }}
 
 # Searches for inputs that break a parser, such as `just fuzz selectors 3600` for an hour (wants cargo-fuzz)
 fuzz check seconds="60":
