@@ -210,7 +210,7 @@ impl Output for Body {
 
 /// Returns the schema of a value in a query, where nothing can be `null`.
 fn without_null(mut schema: Value) -> Value {
-    if let Some(types) = schema["type"].as_array_mut() {
+    if let Some(types) = schema.get_mut("type").and_then(Value::as_array_mut) {
         types.retain(|kind| kind != "null");
         if let [kind] = types.as_slice() {
             schema["type"] = kind.clone();

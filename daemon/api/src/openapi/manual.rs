@@ -22,6 +22,12 @@ fn every_call_has_a_purpose_and_a_part_of_the_api() {
     }
 }
 
+/// Generators of clients reject such a schema.
+#[test]
+fn no_schema_has_a_type_without_a_name() {
+    assert!(!document(&calls::all()).to_string().contains(r#""type":null"#));
+}
+
 #[test]
 fn callers_can_choose_parts_of_every_list() {
     let routes = calls::all();
