@@ -133,7 +133,9 @@ class Rests:
     def machines_are_clean(self):
         def files():
             folders = (f"{node.folder}/{name}" for node in self.world.nodes for name in ("containers", "scratch"))
-            return [f"{path}/{name}" for folder in folders for path, _, names in os.walk(folder) for name in names]
+            found = (f"{path}/{name}" for folder in folders for path, _, names in os.walk(folder) for name in names)
+            # Each provider keeps its copy of the program.
+            return [path for path in found if "/containers/program/" not in path]
 
         until_none("all containers and volumes", self.world.engine.leftovers)
         until_none("all accounts", lambda: os.listdir(self.world.service.accounts))
