@@ -140,7 +140,10 @@ async fn a_member_that_leaves_loses_its_relayed_connections() {
         }
         one.until_disconnected(two.id()).await;
         two.until_disconnected(one.id()).await;
-        assert!(is_unreachable(&request(&two.handle, one.id()).await));
+        let result = request(&two.handle, one.id()).await;
+        // If only `one` knows, the relay still carries new connections, which `one` then closes.
+        let was_closed = informed == 1 && matches!(result, Err(RequestError::Closed(_)));
+        assert!(is_unreachable(&result) || was_closed, "{informed}: {result:?}");
         until(|| relay.relay_use().connections == 0 && one.handle.relayed_peers().is_empty()).await;
     }
 }
