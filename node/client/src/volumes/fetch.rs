@@ -167,7 +167,8 @@ async fn bring(
         is_file: mount.is_file,
         is_outdated: volume.mounts.is_empty() && volume.names().1.ends_with(".old"),
     };
-    let (list, compared) = (sent_file(path, &intent.name)?, home.clone());
+    let list = sent_file(path, &intent.name)?;
+    let compared = home.clone();
     let (opener, mut known) = spawn_blocking(move || (originals::opener(&list, compared, &known), known)).await?;
     let temporary = staging::temporary()?;
     let store = staging::open(temporary.path())?.with_originals(opener);
@@ -286,7 +287,8 @@ fn known_file(path: &Path, volume: &Volume, mount: &Mounted) -> anyhow::Result<S
 }
 
 fn sent_file(path: &Path, application: &str) -> anyhow::Result<PathBuf> {
-    Ok(folder_of(path)?.with_extension(format!("{}.sent", Digest::of(application.as_bytes()))))
+    let name = Digest::of(application.as_bytes());
+    Ok(folder_of(path)?.with_extension(format!("{name}.sent")))
 }
 
 fn folder_of(path: &Path) -> anyhow::Result<PathBuf> {
