@@ -14,7 +14,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 value: 0
 preemptionPolicy: Never
 description: Workloads that Tombolo runs under firm contracts.
@@ -27,7 +27,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 value: -5
 preemptionPolicy: Never
 description: Workloads that Tombolo runs for borrowers who have agreed to a notice.
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 value: 0
 preemptionPolicy: PreemptLowerPriority
 description: Workloads under firm contracts that have lost their room, and the Tombolo node itself.
@@ -55,7 +55,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 ---
 # Source: tombolo/templates/config.yaml
 apiVersion: v1
@@ -66,7 +66,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 data:
   config.toml: |
     role = "supernode"
@@ -110,7 +110,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -142,7 +142,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -193,7 +193,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [tombolo.io]
     resources: [federations]
@@ -208,7 +208,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -271,7 +271,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -283,7 +283,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo-federations }
 subjects: [{ kind: Group, name: "system:authenticated", apiGroup: rbac.authorization.k8s.io }]
 ---
@@ -297,7 +297,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [services]
@@ -317,7 +317,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 
@@ -331,7 +331,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   type: LoadBalancer
   selector:
@@ -354,7 +354,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   serviceName: tombolo
   replicas: 1
@@ -367,7 +367,7 @@ spec:
       labels:
         app.kubernetes.io/name: tombolo
         app.kubernetes.io/instance: tombolo
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
@@ -384,7 +384,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: init
-          image: "tombolo:0.6.0"
+          image: "tombolo:0.7.0"
           imagePullPolicy: IfNotPresent
           args:
             - init
@@ -396,7 +396,7 @@ spec:
           volumeMounts: [{ name: data, mountPath: /data }]
       containers:
         - name: tombolo
-          image: "tombolo:0.6.0"
+          image: "tombolo:0.7.0"
           imagePullPolicy: IfNotPresent
           args: [run, --config=/etc/tombolo/config.toml]
           ports:

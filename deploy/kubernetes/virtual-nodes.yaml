@@ -14,7 +14,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 value: 0
 preemptionPolicy: Never
 description: Workloads that Tombolo runs under firm contracts.
@@ -27,7 +27,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 value: -5
 preemptionPolicy: Never
 description: Workloads that Tombolo runs for borrowers who have agreed to a notice.
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 value: 0
 preemptionPolicy: PreemptLowerPriority
 description: Workloads under firm contracts that have lost their room, and the Tombolo node itself.
@@ -55,7 +55,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 ---
 # Source: tombolo/templates/config.yaml
 apiVersion: v1
@@ -66,7 +66,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 data:
   config.toml: |
     role = "supernode"
@@ -123,7 +123,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -153,7 +153,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -187,7 +187,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -221,7 +221,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -253,7 +253,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -304,7 +304,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [tombolo.io]
     resources: [federations]
@@ -319,7 +319,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -383,7 +383,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -460,7 +460,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [configmaps, secrets]
@@ -474,7 +474,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -486,7 +486,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo-federations }
 subjects: [{ kind: Group, name: "system:authenticated", apiGroup: rbac.authorization.k8s.io }]
 ---
@@ -498,7 +498,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo-virtual-nodes }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -512,7 +512,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [""]
     resources: [services]
@@ -532,7 +532,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -547,7 +547,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 
@@ -561,7 +561,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo-virtual-nodes }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -575,7 +575,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: extension-apiserver-authentication-reader }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 
@@ -589,7 +589,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   type: LoadBalancer
   selector:
@@ -612,7 +612,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   serviceName: tombolo
   replicas: 1
@@ -625,7 +625,7 @@ spec:
       labels:
         app.kubernetes.io/name: tombolo
         app.kubernetes.io/instance: tombolo
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
@@ -642,7 +642,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: init
-          image: "tombolo:0.6.0"
+          image: "tombolo:0.7.0"
           imagePullPolicy: IfNotPresent
           args:
             - init
@@ -654,7 +654,7 @@ spec:
           volumeMounts: [{ name: data, mountPath: /data }]
       containers:
         - name: tombolo
-          image: "tombolo:0.6.0"
+          image: "tombolo:0.7.0"
           imagePullPolicy: IfNotPresent
           args: [run, --config=/etc/tombolo/config.toml]
           ports:

@@ -6,7 +6,7 @@
 //! each connection of the peer:
 //!
 //! ```text
-//! /tombolo/2/life     query for the instance                 ──►  ◄── the instance that responds
+//! /tombolo/3/life     query for the instance                 ──►  ◄── the instance that responds
 //!                     report of a duplicate, its address,
 //!                     and whether the receiver is refused    ──►  ◄── the instance that responds
 //! ```

@@ -1,7 +1,7 @@
 //! The protocol by which a member of a pool asks another to relay a connection. The relay joins two tunnels.
 //!
 //! ```text
-//!  /tombolo/2/relay     caller ── to, purpose, id ──► relay ── from, purpose, id ──► peer
+//!  /tombolo/3/relay     caller ── to, purpose, id ──► relay ── from, purpose, id ──► peer
 //!                       caller ◄────── verdict ────── relay ◄─────── verdict ─────── peer
 //! ```
 

@@ -8,7 +8,7 @@ use std::fmt;
 /// Expands to the number of the protocol; with a stream's name, to the name for libp2p's negotiation.
 macro_rules! protocol {
     () => {
-        2
+        3
     };
     ($stream:literal) => {
         concat!("/tombolo/", $crate::version::protocol!(), "/", $stream)

@@ -123,7 +123,7 @@ async fn send(stranger: &mut Stranger, node: &Node, bytes: &[u8]) -> Result<Vec<
 /// A peer may claim any listening addresses without effect, and doesn't learn those of this node.
 #[tokio::test]
 async fn identify_exchanges_no_addresses() {
-    let (mut raw, listening) = stranger("/tombolo/2/rear").await;
+    let (mut raw, listening) = stranger("/tombolo/3/rear").await;
     let mut node = Node::listening(1, TCP).await;
     let id = raw.local_peer_id().to_string().parse().unwrap();
     raw.dial(node.handle.listening().await[0].parse::<Multiaddr>().unwrap()).unwrap();
@@ -168,7 +168,7 @@ fn frame(body: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn libp2ps_request_response_speaks_the_same_on_the_wire() {
-    let (mut raw, _) = stranger("/tombolo/2/rear").await;
+    let (mut raw, _) = stranger("/tombolo/3/rear").await;
     let node = Node::listening(1, TCP).await;
     let probe = Node { handle: node.handle.clone(), events: node.events };
     let handle = probe.handle.clone();
@@ -180,7 +180,7 @@ async fn libp2ps_request_response_speaks_the_same_on_the_wire() {
 
 #[tokio::test]
 async fn invalid_frame_ends_only_its_stream() {
-    for protocol in ["/tombolo/2/rear", "/tombolo/2/federation", "/tombolo/2/tunnel"] {
+    for protocol in ["/tombolo/3/rear", "/tombolo/3/federation", "/tombolo/3/tunnel"] {
         let (mut raw, _) = stranger(protocol).await;
         // No other test uses these identities. Their nodes redial ports that have been closed, and which this one may get.
         let node = Node::listening(101, TCP).await;
@@ -197,7 +197,7 @@ async fn invalid_frame_ends_only_its_stream() {
             asked
         });
         let node = Node { handle, events: Node::silent(9).await.events };
-        let expected = if protocol == "/tombolo/2/tunnel" { Vec::new() } else { frame(b"another") };
+        let expected = if protocol == "/tombolo/3/tunnel" { Vec::new() } else { frame(b"another") };
         for bytes in [
             &b""[..],
             b"T",
@@ -212,7 +212,7 @@ async fn invalid_frame_ends_only_its_stream() {
             assert!(answer.is_err() || answer.is_ok_and(|bytes| bytes.is_empty()), "{protocol} {bytes:?}");
         }
         let huge = send(&mut raw, &node, b"TMBL\x00\x01\xff\xff\xff\xff").await;
-        if protocol != "/tombolo/2/tunnel" {
+        if protocol != "/tombolo/3/tunnel" {
             assert_eq!(huge.unwrap(), b"HUGE\x00\x04\x00\x00");
         }
         let honest = Node::silent(102).await;
@@ -227,7 +227,7 @@ async fn invalid_frame_ends_only_its_stream() {
 
 #[tokio::test]
 async fn an_answer_that_is_no_frame_is_an_error() {
-    let (mut raw, address) = stranger("/tombolo/2/rear").await;
+    let (mut raw, address) = stranger("/tombolo/3/rear").await;
     let node = Node::silent(1).await;
     let address = address.to_string();
     let id = soon(async {

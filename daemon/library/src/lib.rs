@@ -1,6 +1,6 @@
 //! The library on this machine: the blobs of its revisions, and copies from partners.
 //!
-//! Partners read it over `/tombolo/2/library`, a stream beside contracts. Each request and each answer has its length in front; the
+//! Partners read it over `/tombolo/3/library`, a stream beside contracts. Each request and each answer has its length in front; the
 //! bytes of a blob follow their answer. The whole stream is compressed.
 //!
 //! | file | purpose |

@@ -1,5 +1,5 @@
 # The image that `just release` builds, in a registry that the cluster reaches.
-image: tombolo:0.6.0
+image: tombolo:0.7.0
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
