@@ -77,6 +77,10 @@ bench *parts:
     cargo build --release -p tombolo -p tombolo-sim
     cargo run --release -p benchmarks -- {{ parts }}
 
+# The README's chart, from the first table in docs/performance.md
+chart:
+    simulations/benchmarks/chart
+
 # Commands and restarts of a node with ten times the usual size (wants 16 GB of memory)
 bench-large: (bench "many-members" "many-partners" "many-contracts" "many-intents" "large-jobs" "large-folders")
 
