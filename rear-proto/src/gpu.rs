@@ -91,6 +91,8 @@ pub struct Device {
     pub description: Description,
     /// The reason why it can't be used.
     pub fault: Option<Fault>,
+    /// Whether an image could run code on the machine through the hooks of its CDI file. Other domains don't get such a GPU.
+    pub has_unsafe_hooks: bool,
     /// Its latest usage.
     pub usage: GpuUsage,
 }

@@ -233,7 +233,7 @@ impl Capacity {
         Ok(())
     }
 
-    /// Chooses the GPUs of a new allocation. GPUs that the owner's outside programs use are chosen last.
+    /// Chooses the GPUs of a new allocation. GPUs that are withheld from other domains are chosen last.
     pub(super) fn choose_devices(&self, flavour: &FlavourId, count: Quantity) -> Vec<String> {
         if count.is_zero() {
             return Vec::new();
@@ -241,7 +241,7 @@ impl Capacity {
         let Some(offer) = self.offers.get(flavour) else { return Vec::new() };
 
         let mut free = self.offers.free_devices(&self.allocations, offer, None).unwrap_or_default();
-        free.sort_by_key(|name| self.terms.is_used_outside(&self.offers, name));
+        free.sort_by_key(|name| (!self.offers.can_lend(name), self.terms.is_used_outside(&self.offers, name)));
         free.truncate(usize::try_from(count.to_units()).unwrap_or(usize::MAX));
         free
     }

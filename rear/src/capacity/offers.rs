@@ -212,6 +212,11 @@ impl Offers {
         self.devices.as_deref().unwrap_or_default()
     }
 
+    /// Returns whether other domains may have the GPU with this name.
+    pub(super) fn can_lend(&self, gpu: &str) -> bool {
+        self.devices().iter().any(|device| device.name == gpu && !device.has_unsafe_hooks)
+    }
+
     /// Returns the GPUs against which an offer is checked; `None` if the offer needs no GPUs of this machine, or if
     /// this node doesn't check its offers.
     pub(super) fn devices_for(&self, offer: &Offer) -> Option<&[Device]> {

@@ -50,7 +50,7 @@ impl Capacity {
     /// Returns the capacity of all offers that is not lent, because the owner's outside programs use it.
     pub(crate) fn all_withheld(&self) -> Resources {
         let flavours = self.offers.listed().filter_map(|(id, _)| self.offers.unpaused(&self.allocations, &id));
-        sum(flavours.map(|offered| self.terms.withheld(&self.offers, &self.allocations, &offered)))
+        sum(flavours.map(|offered| self.terms.used_outside(&self.offers, &self.allocations, &offered)))
     }
 
     /// Has guests, or else the buyer's colleagues, make room for another node's standby order. Returns the pause until

@@ -193,8 +193,20 @@ impl Terms {
         Ok(())
     }
 
-    /// Returns the part of an offer that is not lent because of outside programs.
+    /// Returns the part of an offer that is not lent: what outside programs use, and GPUs with unsafe hooks.
     pub(super) fn withheld(&self, offers: &Offers, allocations: &Allocations, offered: &Flavour) -> Resources {
+        let mut withheld = self.used_outside(offers, allocations, offered);
+        let offer = offers.get(&offered.id);
+        if let Some(mut free) = offer.and_then(|offer| offers.free_devices(allocations, offer, Some(&offered.id))) {
+            let is_firm = self.notice_of(offered).is_none();
+            free.retain(|name| offers.can_lend(name) && (is_firm || !self.is_used_outside(offers, name)));
+            withheld.gpu = offered.available.gpu.saturating_sub(Quantity::units(free.len() as u64));
+        }
+        withheld
+    }
+
+    /// Returns the part of an offer that is not lent because of outside programs.
+    pub(super) fn used_outside(&self, offers: &Offers, allocations: &Allocations, offered: &Flavour) -> Resources {
         // Nothing is withheld from an offer whose sales are firm.
         if self.notice_of(offered).is_none() {
             return Resources::default();

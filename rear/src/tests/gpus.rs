@@ -253,3 +253,21 @@ fn missing_gpu_leaves_the_price_of_the_other() {
         |gpus| Node::new(Config { offers: vec![offer.clone()], gpus: Some(gpus), ..Config::default() }).sell(1, "1");
     assert_eq!([sell(two_cards()), sell(vec![device("a", "NVIDIA L4")])], ["Granted(0.4EUR/h)"; 2]);
 }
+
+#[test]
+fn gpu_with_unsafe_hooks_is_only_sold_within_the_domain() {
+    let mut cards = two_cards();
+    cards[0].has_unsafe_hooks = true;
+    let mut n = machine(cards);
+    assert_eq!(n.flavour().available.gpu, Quantity::units(2));
+    assert_eq!(n.flavour().lending.lendable.unwrap().gpu, Quantity::units(1));
+    for number in [1, 2] {
+        let mut order = reserve(number, part("1"), "9EUR/h");
+        if let Input::Manager(ToRear::Reserve { borrower, .. }) = &mut order {
+            **borrower = Borrower::Foreign;
+        }
+        n.handle(order);
+    }
+    n.sell(3, "1");
+    assert_eq!([n.devices(1), n.devices(2), n.devices(3)], ["b", "", "a"]);
+}

@@ -29,6 +29,8 @@ pub(crate) struct NamedGpu {
     pub(crate) nodes: BTreeSet<String>,
     /// The groups that a user needs to open those files, and the ones that all cards share.
     pub(crate) groups: BTreeSet<u32>,
+    /// Its CDI file, if that gives it an [unsafe hook](Hook::is_unsafe).
+    pub(crate) unsafe_file: Option<PathBuf>,
 }
 
 #[derive(Deserialize)]
@@ -56,6 +58,15 @@ struct Edits {
     device_nodes: Vec<Node>,
     #[serde(default)]
     additional_gids: Vec<u32>,
+    #[serde(default)]
+    hooks: Vec<Hook>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Hook {
+    hook_name: String,
+    env: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -78,6 +89,14 @@ impl Edits {
     }
 }
 
+impl Hook {
+    /// Such a hook runs on the machine, in the image's folder. Without variables of its own it gets the container's, so an image
+    /// can make it load a library with `LD_PRELOAD` (CVE-2025-23266).
+    fn is_unsafe(&self) -> bool {
+        self.hook_name == "createContainer" && self.env.as_ref().is_none_or(Vec::is_empty)
+    }
+}
+
 impl Node {
     /// Returns its group, unless every user may open it.
     fn group(&self) -> Option<u32> {
@@ -97,6 +116,11 @@ impl NamedGpu {
     /// Returns its name for the engine.
     pub(crate) fn full_name(&self) -> String {
         format!("{}={}", kind(self.vendor), self.name)
+    }
+
+    /// Returns whether one of some names for the engine is its own.
+    pub(crate) fn is_among(&self, names: &[String]) -> bool {
+        self.aliases.iter().chain([&self.full_name()]).any(|name| names.contains(name))
     }
 
     /// Returns the number of its device file that begins with `prefix`.
@@ -132,12 +156,15 @@ pub(crate) fn read(folders: &[PathBuf]) -> (Vec<NamedGpu>, Vec<Problem>) {
                 Ok(file) if file.vendor().is_some() && file.devices.is_empty() => {
                     unreadable(path, "it lists no devices".to_owned())
                 }
-                Ok(file) => named.extend(gpus(file).map(|gpu| (gpu.full_name(), gpu))),
+                Ok(file) => named.extend(gpus(file, path).map(|gpu| (gpu.full_name(), gpu))),
                 Err(reason) => unreadable(path, reason),
             }
         }
     }
-    (distinct(named.into_values().collect()), problems)
+    let named = distinct(named.into_values().collect());
+    let unsafe_files: BTreeSet<_> = named.iter().filter_map(|gpu| gpu.unsafe_file.clone()).collect();
+    problems.extend(unsafe_files.into_iter().map(Problem::UnsafeHooks));
+    (named, problems)
 }
 
 fn parse(path: &Path) -> Result<File, String> {
@@ -148,12 +175,14 @@ fn parse(path: &Path) -> Result<File, String> {
     serde_saphyr::from_str(&text).map_err(|error| error.to_string().lines().next().unwrap_or_default().to_owned())
 }
 
-fn gpus(file: File) -> impl Iterator<Item = NamedGpu> {
+fn gpus(file: File, path: &Path) -> impl Iterator<Item = NamedGpu> {
     let vendor = file.vendor();
     file.devices.into_iter().filter_map(move |Entry { name, container_edits }| {
         let groups = container_edits.groups().chain(file.container_edits.groups()).collect();
+        let is_unsafe = container_edits.hooks.iter().chain(&file.container_edits.hooks).any(Hook::is_unsafe);
+        let unsafe_file = is_unsafe.then(|| path.to_owned());
         let nodes = container_edits.device_nodes.into_iter().map(|node| node.path).collect();
-        Some(NamedGpu { vendor: vendor?, name, aliases: Vec::new(), nodes, groups })
+        Some(NamedGpu { vendor: vendor?, name, aliases: Vec::new(), nodes, groups, unsafe_file })
     })
 }
 
@@ -165,7 +194,10 @@ fn distinct(mut named: Vec<NamedGpu>) -> Vec<NamedGpu> {
     named.sort_by_key(|gpu| (gpu.vendor, gpu.nodes.clone(), std::cmp::Reverse(gpu.name.len())));
     named.dedup_by(|other, first| {
         let is_same = (other.vendor, &other.nodes) == (first.vendor, &first.nodes);
-        first.aliases.extend(is_same.then(|| other.full_name()));
+        if is_same {
+            first.aliases.push(other.full_name());
+            first.unsafe_file = first.unsafe_file.take().or(other.unsafe_file.take());
+        }
         is_same
     });
     named

@@ -80,5 +80,6 @@ pub(crate) fn device(named: &NamedGpu, cards: &[Card]) -> Device {
         description: card.map_or_else(unknown, |card| card.description.clone()),
         usage: card.map(|card| card.usage).unwrap_or_default(),
         fault: card.is_none().then_some(Fault::Gone),
+        ..Device::default()
     }
 }

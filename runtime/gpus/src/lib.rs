@@ -93,7 +93,7 @@ impl Sources {
             }
             let smi::Card { uuid, description, is_sliced, usage, fault, .. } = card;
             if is_card_visible && !is_sliced {
-                devices.push(Device { name: uuid, aliases: Vec::new(), description, usage, fault });
+                devices.push(Device { name: uuid, description, usage, fault, ..Device::default() });
             }
         }
         devices
@@ -108,6 +108,10 @@ impl Sources {
             let mut devices = nvidia::devices(self, &of_nvidia).await;
             let cards = drm::cards(&self.root);
             devices.extend(others.into_iter().map(|named| drm::device(named, &cards)));
+            for device in &mut devices {
+                let is_it = |gpu: &&cdi::NamedGpu| gpu.full_name() == device.name;
+                device.has_unsafe_hooks = named.iter().find(is_it).is_some_and(|gpu| gpu.unsafe_file.is_some());
+            }
             let present = cards.iter().filter(|card| !card.is_integrated).map(|card| card.vendor);
             let present: BTreeSet<_> =
                 present.chain(nvidia::has_driver(&self.root).then_some(Vendor::Nvidia)).collect();
@@ -139,9 +143,12 @@ impl Survey {
 
 /// Returns the groups that a container's user needs to open these devices of the CDI files in `folders`.
 pub fn groups(folders: &[PathBuf], devices: &[String]) -> BTreeSet<u32> {
-    let is_meant =
-        |gpu: &cdi::NamedGpu| gpu.aliases.iter().chain([&gpu.full_name()]).any(|alias| devices.contains(alias));
-    cdi::read(folders).0.into_iter().filter(is_meant).flat_map(|gpu| gpu.groups).collect()
+    cdi::read(folders).0.into_iter().filter(|gpu| gpu.is_among(devices)).flat_map(|gpu| gpu.groups).collect()
+}
+
+/// Returns whether the CDI files in `folders` give one of these devices [unsafe hooks](Device::has_unsafe_hooks).
+pub fn have_unsafe_hooks(folders: &[PathBuf], devices: &[String]) -> bool {
+    cdi::read(folders).0.iter().any(|gpu| gpu.is_among(devices) && gpu.unsafe_file.is_some())
 }
 
 fn is_among(name: &str, visible: Option<&str>) -> bool {

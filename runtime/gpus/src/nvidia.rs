@@ -73,11 +73,11 @@ pub(crate) fn slice_device(name: String, card: &Card, slice: Option<&Slice>) -> 
     let memory = slice.and_then(|slice| mig::memory(&slice.profile));
     Device {
         name,
-        aliases: Vec::new(),
         description: Description { model, memory, share: Share::Mig, ..card.description.clone() },
         // The other values are those of all slices together.
         usage: GpuUsage { celsius: card.usage.celsius, ..GpuUsage::default() },
         fault: card.fault,
+        ..Device::default()
     }
 }
 
@@ -97,7 +97,14 @@ impl Cards {
             false => by_file().map(|(_, card)| card).or_else(by_index).map(|card| &card.uuid),
         };
         let Card { description, is_sliced, usage, fault, .. } = self.card(uuid);
-        (!is_sliced).then(|| Device { name: gpu.full_name(), aliases: gpu.aliases.clone(), description, usage, fault })
+        (!is_sliced).then(|| Device {
+            name: gpu.full_name(),
+            aliases: gpu.aliases.clone(),
+            description,
+            usage,
+            fault,
+            ..Device::default()
+        })
     }
 
     fn slice(&self, gpu: &NamedGpu) -> Device {

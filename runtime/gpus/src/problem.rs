@@ -16,6 +16,8 @@ pub enum Problem {
         /// The cause.
         reason: String,
     },
+    /// An image could run code on this machine through the hooks in this CDI file.
+    UnsafeHooks(PathBuf),
     /// This version of Podman starts containers without the devices that its API was asked for.
     OldPodman(String),
     /// This version of Docker has no CDI, or it is switched off.
@@ -40,6 +42,10 @@ impl Problem {
             Self::UnreadableFile { .. } => {
                 "make the file readable by this user, or generate it again with the GPU vendor's tool"
             }
+            Self::UnsafeHooks(_) => {
+                "update NVIDIA's Container Toolkit to 1.17.8 or later, and replace the file with `sudo nvidia-ctk cdi \
+                 generate --output=FILE`; in another vendor's file, give each createContainer hook an `env`"
+            }
             Self::OldPodman(_) => "update Podman to 5.4 or later, or use Docker 28.2 or later",
             Self::DockerWithoutCdi(_) => {
                 "update Docker to 28.2 or later; with Docker 25.0 or later, you can instead add `{\"features\": \
@@ -63,6 +69,11 @@ impl fmt::Display for Problem {
                 )
             }
             Self::UnreadableFile { path, reason } => write!(f, "cannot read the CDI file {}: {reason}", path.display()),
+            Self::UnsafeHooks(path) => write!(
+                f,
+                "other domains don't get the GPUs in {}, whose hooks let an image run code on this machine (CVE-2025-23266)",
+                path.display()
+            ),
             Self::OldPodman(version) => write!(f, "Podman {version} ignores requests for GPUs, so none is offered"),
             Self::DockerWithoutCdi(version) => {
                 write!(f, "Docker {version} doesn't read CDI files, so no GPU is offered")

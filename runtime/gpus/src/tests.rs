@@ -274,3 +274,31 @@ containerEdits: { deviceNodes: [{ path: /dev/kfd, fileMode: 432, gid: 992 }] }
     let machine = Machine::new().with("amd.yaml", file);
     assert_eq!(groups(&[machine.0.path().into()], &["amd.com/gpu=0".to_owned()]), [7, 44, 992].into());
 }
+
+#[tokio::test]
+async fn hook_without_variables_of_its_own_is_unsafe_until_a_later_file_replaces_it() {
+    let with_hook =
+        |hook: &str| TWO_CARDS.replace("nvidiactl }] }", &format!("nvidiactl }}], hooks: [{{ {hook} }}] }}"));
+    let flags = |survey: &Survey| survey.devices.iter().map(|device| device.has_unsafe_hooks).collect::<Vec<_>>();
+    let fixed = "hookName: createContainer, env: [NVIDIA_CTK_DEBUG=false]";
+    for (hook, is_unsafe) in [
+        ("hookName: createContainer", true),
+        ("hookName: createContainer, env: []", true),
+        (fixed, false),
+        ("hookName: poststop", false),
+    ] {
+        let machine = Machine::new().with_driver().with("cdi/nvidia.yaml", &with_hook(hook));
+        let survey = machine.survey().await;
+        assert_eq!(flags(&survey), [is_unsafe; 2], "{hook}");
+        let problem = Problem::UnsafeHooks(machine.0.path().join("cdi/nvidia.yaml"));
+        assert_eq!(survey.problems.contains(&problem), is_unsafe, "{hook}");
+        assert_eq!(have_unsafe_hooks(&machine.sources().cdi, &["nvidia.com/gpu=0".to_owned()]), is_unsafe, "{hook}");
+
+        let machine = machine.with("run/nvidia.yaml", &with_hook(fixed));
+        let mut sources = machine.sources();
+        sources.cdi.push(machine.0.path().join("run"));
+        let survey = sources.survey().await;
+        assert_eq!(flags(&survey), [false; 2]);
+        assert_eq!(survey.problems, []);
+    }
+}

@@ -43,6 +43,11 @@ impl Claims {
         if spec.place.devices.len() < count {
             return Err(Ended::Final("the provider's machine has no GPU for this contract".to_owned()));
         }
+        // The manager sells no such GPU to another domain, but a contract may be older than the CDI file.
+        if spec.is_foreign && gpus::have_unsafe_hooks(&cdi_folders(engine).await, &spec.place.devices) {
+            let reason = "the provider can't lend this GPU until its operator has updated the GPU's CDI file";
+            return Err(Ended::Failure(Reason::new(Cause::NotStarted, reason)));
+        }
         let mut claims = self.0.lock().await;
         let mut pods = engine.pods().await.map_err(lost)?;
         let before = pods.remove(&spec.id).unwrap_or_default().gpus;
@@ -105,9 +110,12 @@ pub(crate) async fn groups(engine: &Engine, devices: &[String]) -> Vec<String> {
     if devices.is_empty() {
         return Vec::new();
     }
+    gpus::groups(&cdi_folders(engine).await, devices).iter().map(ToString::to_string).collect()
+}
+
+async fn cdi_folders(engine: &Engine) -> Vec<PathBuf> {
     let own = engine.docker.info().await.ok().and_then(|info| info.cdi_spec_dirs).into_iter().flatten();
-    let folders: Vec<_> = engine.cdi_dirs.get().into_iter().flatten().cloned().chain(own.map(PathBuf::from)).collect();
-    gpus::groups(&folders, devices).iter().map(ToString::to_string).collect()
+    engine.cdi_dirs.get().into_iter().flatten().cloned().chain(own.map(PathBuf::from)).collect()
 }
 
 /// Returns the only form of a request that both Docker and Podman follow.

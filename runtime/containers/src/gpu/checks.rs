@@ -76,7 +76,8 @@ impl GpuWatch {
         }
         survey.remember(&self.latest);
         // Running containers need neither the files nor the engine's list.
-        let is_doubtful = survey.problems.iter().any(|problem| !matches!(problem, Problem::NoCdiFile(_)));
+        let is_doubtful =
+            survey.problems.iter().any(|problem| !matches!(problem, Problem::NoCdiFile(_) | Problem::UnsafeHooks(_)));
         self.latest.retain(|known| {
             is_doubtful && !survey.devices.iter().any(|device| device.is_among(std::slice::from_ref(&known.name)))
         });
