@@ -16,6 +16,7 @@ IMAGES: dict[str, dict[str, object]] = {
     "echo": {"Entrypoint": ["echo", "hello"]},
     "dev": {"Cmd": ["idle"], "User": "dev", "WorkingDir": "/home/dev"},
     "java": {"Env": [PATH, "app.profile=batch"]},
+    "malformed": {"Env": [PATH, "CONTAINERS_*"]},
     "nginx": {"Cmd": ["nginx"], "StopSignal": "SIGQUIT"},
     "redis": {"Cmd": ["redis-server", "--protected-mode", "no"], "Volumes": {"/data": {}}, "WorkingDir": "/data"},
     "postgres": {

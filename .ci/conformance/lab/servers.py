@@ -98,8 +98,15 @@ class Engine:
     def podman(self) -> list[str]:
         # These settings also work without systemd, and with low resource limits.
         engine = 'cgroup_manager="cgroupfs"\nevents_logger="file"\nlock_type="file"\nruntime="runc"'
-        (self.folder / "podman.conf").write_text(f"[engine]\n{engine}\n[containers]\ndefault_ulimits=[]\n")
+        # The lender's own files and variables, which Podman gives to every container.
+        site = self.folder / "site"
+        site.mkdir(exist_ok=True)
+        (site / "key").write_text("private")
+        (self.folder / "mounts.conf").write_text(f"{site}:/run/secrets\n{site}:/opt/site\n{site}/key:/etc/site.key\n")
+        containers = f'default_ulimits=[]\nvolumes=["{site}:/site:ro"]\nenv=["SITE_KEY=private"]'
+        (self.folder / "podman.conf").write_text(f"[engine]\n{engine}\n[containers]\n{containers}\n")
         paths = [f"--root={self.folder}/data", f"--runroot={self.folder}/run", f"--tmpdir={self.folder}/tmp"]
+        paths.append(f"--default-mounts-file={self.folder}/mounts.conf")
         # A late clean-up of a container would otherwise mount the folder again while it is being deleted.
         storage = ["--storage-driver=overlay", "--storage-opt=overlay.skip_mount_home=true"]
         return ["podman", *paths, *storage, "system", "service", "--time=0", self.socket]

@@ -22,3 +22,7 @@ def test_ssh_reaches_a_shell_as_any_user_and_with_a_terminal(mira):
 
 def test_a_job_without_a_network_does_not_learn_the_accounts_proxy(mira):
     assert output_of(mira.job("--", "echo ${ftp_proxy-none}")) == "none"
+
+
+def test_a_job_without_a_network_does_not_learn_the_machines_name_servers(mira):
+    assert output_of(mira.job("--", "wc -c </etc/resolv.conf")) == "0"

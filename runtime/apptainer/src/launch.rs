@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ffi::OsString, fs};
 
 use driver::{
-    image::search_path,
+    image::{check_variables, search_path},
     lifecycle::Ended,
     pod::PodSpec,
     program::{self, WORKER_ARGS},
@@ -62,6 +62,7 @@ impl Launch<'_> {
         let cpus = (spec.limits.cpu_millis / 1000).max(1).to_string();
         let mut environment = BTreeMap::from(CPU_VARIABLES.map(|name| (name.to_owned(), cpus.clone())));
         let image_variables = image.settings.env.clone().unwrap_or_default();
+        check_variables(&container.image, &image_variables).map_err(Ended::Final)?;
         let env = search_path::resolve(container, search_path::of_image(&image_variables).as_deref());
         let variables = Variables::of(spec, &Container { env, ..container.clone() }).map_err(Ended::Final)?;
         // The image's home folder belongs to a user that the container doesn't have, and may be read-only.
@@ -85,9 +86,17 @@ impl Launch<'_> {
     fn add_network(&self, command: &mut Command) -> std::io::Result<()> {
         let mut hosts = format!("127.0.0.1 localhost {}\n", self.spec.hostname());
         if self.shares_network {
-            hosts += &fs::read_to_string("/etc/hosts").unwrap_or_default();
+            if !self.spec.is_foreign {
+                hosts += &fs::read_to_string("/etc/hosts").unwrap_or_default();
+            }
         } else {
             command.args(OWN_NETWORK);
+            // Apptainer would copy the machine's name servers and search domains.
+            let no_servers = self.folder.run().join("resolv.conf");
+            fs::write(&no_servers, "")?;
+            command.args(bind(&no_servers, "/etc/resolv.conf", true));
+        }
+        if self.spec.is_foreign || !self.shares_network {
             // Apptainer always passes the machine's proxies on, and their addresses may contain passwords.
             for (name, _) in std::env::vars_os() {
                 if name.to_string_lossy().to_lowercase().ends_with("_proxy") {
@@ -105,7 +114,11 @@ impl Launch<'_> {
     fn add_gpus(&self, command: &mut Command, environment: &mut BTreeMap<String, String>) {
         let count = usize::try_from(self.spec.place.gpus).unwrap_or_default();
         let granted: Vec<_> = self.spec.place.devices.iter().take(count).map(String::as_str).collect();
-        if !granted.is_empty() {
+        // The site's configuration can turn these options on for every container.
+        command.arg("--no-rocm");
+        if granted.is_empty() {
+            command.arg("--no-nv");
+        } else {
             command.arg("--nv");
             environment.insert(VISIBLE_VARIABLE.to_owned(), granted.join(","));
             // This value replaces the one that Apptainer has prepared.

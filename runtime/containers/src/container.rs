@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `settings.rs` | the settings that isolate it |
+//! | `covers.rs` | hides the provider's files that Podman would mount |
 //! | `ulimits.rs` | the limits of its processes, such as open files |
 //! | `digests.rs` | recognises changed settings |
 //! | `supervisor.rs`, `probes.rs` | starts and restarts it; its probes |
@@ -10,6 +11,7 @@
 //! | `output.rs`, `log_position.rs` | its output; how far that has been read |
 //! | `saved_files.rs` | keeps its files when it is replaced or absent |
 
+pub(crate) mod covers;
 pub(crate) mod digests;
 pub(crate) mod interruptions;
 pub(crate) mod log_position;
@@ -92,6 +94,12 @@ impl Member {
         let refused = |error| not_started(&workload.spec.id, &error);
         let is_there = self.is_created.swap(false, Ordering::Relaxed)
             || workload.keeps_files() && engine.find(&self.name).await.map_err(refused)?.is_some();
+        // Podman reads `mounts.conf` at each start, and the covers of an existing container can't change.
+        let covers = engine.covers_for(&workload.spec).map_err(refused)?;
+        if is_there && covers.is_some_and(|covers| !self.digests.settings.ends_with(&covers.suffix())) {
+            let reason = "the settings of the provider's container engine have changed: stop and start the workload";
+            return Err(Ended::Failure(Reason::new(Cause::NotStarted, reason)));
+        }
         if !is_there {
             let is_missed = self.has_had_files(workload)
                 || engine.saved(&self.name).is_some()

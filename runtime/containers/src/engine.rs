@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `finding.rs`, `profile.rs` | finds the engine of this machine; the facts that it reports |
 //! | `errors.rs`, `responses.rs` | its errors; its responses with unknown values |
+//! | `versions.rs` | the versions of the engine and of its runtime |
 //! | `podman.rs` | the calls that only Podman has |
 //! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
 //! | `leftovers.rs` | removes those of earlier runs, or of deleted nodes |
@@ -20,6 +21,7 @@ mod podman;
 mod profile;
 mod removal;
 pub(crate) mod responses;
+pub(crate) mod versions;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -34,7 +36,9 @@ use bollard::query_parameters::{
     CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, KillContainerOptionsBuilder,
     RemoveContainerOptionsBuilder, StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
+use driver::pod::PodSpec;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
@@ -44,6 +48,7 @@ use self::errors::{NO_DEVICES, is_missing, message, unless_missing};
 use self::labels::{GPUS, OWNER, SPEC, WORKLOAD};
 use self::profile::Profile;
 use self::responses::read;
+use crate::container::covers::Covers;
 use crate::container::ulimits::DefaultUlimits;
 use crate::disk::{Disk, EngineFacts};
 use crate::images::Images;
@@ -73,6 +78,8 @@ pub(super) struct Engine {
     socket: Arc<OnceLock<PathBuf>>,
     profile: Mutex<Arc<Profile>>,
     pub(super) admission: watch::Sender<Admission>,
+    /// The covers that have passed the latest trial of Podman. Other domains' containers don't start there without them.
+    pub(super) covers: watch::Sender<Option<Covers>>,
     /// Whether the operator wants the engine's statistics of all pods.
     pub(super) wants_statistics: bool,
     /// The configured folders with CDI files.
@@ -91,6 +98,13 @@ pub(super) enum Admission {
     /// Those that the node already had. Their owners must be able to reach their data.
     Known,
     All,
+}
+
+/// What becomes of the variables that Podman's `containers.conf` gives to every container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Defaults {
+    Kept,
+    Dropped,
 }
 
 /// How a container ended.
@@ -133,6 +147,7 @@ impl Engine {
             profile: Mutex::new(Arc::new(Profile::new(SystemInfo::default()))),
             wants_statistics: false,
             admission: watch::Sender::new(Admission::None),
+            covers: watch::Sender::new(None),
             cdi_dirs: OnceLock::new(),
             allows_sudo: false,
             last_failure: Mutex::default(),
@@ -221,15 +236,23 @@ impl Engine {
         format!("{}-net", self.name(id))
     }
 
+    pub(super) fn defaults_for(&self, spec: &PodSpec) -> Defaults {
+        if self.must_cover(spec) { Defaults::Dropped } else { Defaults::Kept }
+    }
+
     /// Creates a container, whose name must be free.
-    pub(super) async fn create(&self, name: &str, mut body: ContainerCreateBody) -> Result<(), Error> {
-        let options = CreateContainerOptionsBuilder::default().name(name).build();
-        if let Err(error) = self.docker.create_container(Some(options.clone()), body.clone()).await {
+    pub(super) async fn create(
+        &self,
+        name: &str,
+        mut body: ContainerCreateBody,
+        defaults: Defaults,
+    ) -> Result<(), Error> {
+        if let Err(error) = self.create_once(name, body.clone(), defaults).await {
             // An engine may lack the rights for the quotas of its file system.
             if body.host_config.as_mut().and_then(|host| host.storage_opt.take()).is_none() {
                 return self.recorded(Err(error));
             }
-            self.recorded(self.docker.create_container(Some(options), body).await)?;
+            self.recorded(self.create_once(name, body, defaults).await)?;
             tracing::warn!(
                 name,
                 %error,
@@ -237,6 +260,21 @@ impl Engine {
             );
         }
         Ok(())
+    }
+
+    fn create_once<'a>(
+        &'a self,
+        name: &'a str,
+        body: ContainerCreateBody,
+        defaults: Defaults,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        match defaults {
+            Defaults::Kept => {
+                let options = CreateContainerOptionsBuilder::default().name(name).build();
+                Box::pin(async move { self.docker.create_container(Some(options), body).await.map(drop) })
+            }
+            Defaults::Dropped => Box::pin(self.create_without_default_variables(name, body)),
+        }
     }
 
     /// Starts a created container, and returns the time of that.

@@ -103,6 +103,8 @@ pub(super) struct Image {
     args: Vec<String>,
     /// Its variable `PATH`.
     pub(super) path: Option<String>,
+    /// Its `Env`, unchecked.
+    pub(super) variables: Vec<String>,
 }
 
 impl Image {
@@ -525,6 +527,7 @@ impl From<ImageInspect> for Image {
     fn from(found: ImageInspect) -> Self {
         let config = found.config.unwrap_or_default();
         let user = config.user.unwrap_or_default();
+        let variables = config.env.unwrap_or_default();
         let is_root = matches!(user.split(':').next(), None | Some("" | "0" | "root"));
         Self {
             id: found.id.unwrap_or_default(),
@@ -544,7 +547,8 @@ impl From<ImageInspect> for Image {
                 check.probe(config.shell)
             }),
             volumes: BTreeSet::from_iter(config.volumes.unwrap_or_default()),
-            path: driver::image::search_path::of_image(&config.env.unwrap_or_default()),
+            path: driver::image::search_path::of_image(&variables),
+            variables,
             entry_point: config.entrypoint.unwrap_or_default(),
             args: config.cmd.unwrap_or_default(),
         }

@@ -67,6 +67,7 @@ pub use self::disk::{DiskFloor, DiskSpace, EngineFacts, describe_engine};
 pub use self::engine::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
 pub use self::engine::footprint::Footprint;
 pub use self::engine::leftovers::remove_containers;
+pub use self::engine::versions::engine_versions;
 pub use self::gpu::checks::find_gpus;
 pub use self::images::image_ids;
 pub use self::images::own_image::{create_image, remove_image};

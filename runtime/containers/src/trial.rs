@@ -7,12 +7,14 @@
 //! |---|---|
 //! | `pod.rs` | the pod, and the checks from outside |
 //! | `inside.rs` | the program in the pod |
+//! | `mounts.rs` | the mounts that the engine has added to the pod |
 //! | `verdict.rs` | the results, with their remedies |
 //! | `workspace.rs` | the folder of a trial, which shows whether the trial is still running |
 //! | `engine_watch.rs` | repeats the trial when the engine appears or changes |
 
 pub(crate) mod engine_watch;
 mod inside;
+mod mounts;
 mod pod;
 mod verdict;
 mod workspace;
@@ -31,9 +33,11 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use self::inside::Report;
 pub use self::inside::{TRIAL_ARGS, serve_trial};
 pub use self::verdict::{Isolation, TrialFailure, TrialStep};
 use self::workspace::Workspace;
+use crate::container::covers::Covers;
 use crate::engine::errors::message;
 use crate::engine::finding::{client, find_engine, is_podman, open_engine};
 use crate::engine::{Admission, Engine};
@@ -52,7 +56,7 @@ const POD_TIMEOUT: Duration = Duration::from_secs(240);
 /// The owner of all trial pods, in place of a node's id.
 const OWNER: &str = "trial";
 /// Room for the report, or for the errors of a program that can't start.
-const LOG_BYTES: usize = 16 << 10;
+const LOG_BYTES: usize = 64 << 10;
 
 /// The settings of a node's trials.
 pub(crate) struct Trial {
@@ -66,7 +70,8 @@ pub(crate) struct Trial {
     pub(crate) closing: CancellationToken,
 }
 
-/// Runs a trial pod in the engine of this machine, and another with `oci_runtime`. Returns the isolation of the last one.
+/// Runs a trial pod in the engine of this machine, and others with `oci_runtime` and with Podman's covers. Returns the
+/// isolation for other domains.
 ///
 /// This program must call [`serve_sockets`](crate::serve_sockets) for `serve_args`, and [`serve_trial`] for [`TRIAL_ARGS`].
 ///
@@ -111,17 +116,54 @@ pub(crate) async fn until_hung(socket: &Path) -> TrialFailure {
 impl Trial {
     /// Tests an engine that has responded.
     pub(crate) async fn run(&self, engine: &Engine) -> Result<Isolation, TrialFailure> {
-        let isolation = self.run_pod(engine, None).boxed().await?;
-        match &self.oci_runtime {
-            Some(runtime) => self.run_pod(engine, Some(runtime)).boxed().await,
-            None => Ok(isolation),
+        let profile = engine.profile();
+        let runtime = self.oci_runtime.as_deref();
+        let mut report = self.run_pod(engine, None, None).boxed().await?;
+        if runtime.is_some() {
+            report = self.run_pod(engine, runtime, None).boxed().await?;
+        }
+        let isolation = Isolation::of(&report, &profile.info, runtime)?;
+        if profile.is_docker {
+            return Ok(isolation);
+        }
+        let covers = self.find_covers(engine, report).boxed().await;
+        engine.covers.send_replace(covers.clone().ok());
+        Ok(covers.map_or_else(Isolation::refused, |_| isolation))
+    }
+
+    /// Covers the mounts that Podman has added to a pod, and checks the result with another pod.
+    ///
+    /// # Errors
+    /// A sentence for the operator, about what another domain would still get.
+    async fn find_covers(&self, engine: &Engine, uncovered: Report) -> Result<Covers, String> {
+        if !uncovered.devices.is_empty() {
+            return Err(format!("Podman gives every container the device {}", uncovered.devices.join(", ")));
+        }
+        let unknown = |error| format!("a trial pod can't list its mounts ({error})");
+        let found: Vec<_> = uncovered.mounts.map_err(unknown)?.into_iter().map(|mount| mount.cover).collect();
+        let paths = found.iter().map(|cover| cover.path.as_str()).collect::<Vec<_>>().join(", ");
+        let covers = Covers::new(found);
+        let covered = self.run_pod(engine, None, Some(covers.clone())).await.map_err(|failure| {
+            format!("Podman's default mounts ({paths}) can't be hidden: {}", failure.problem.found)
+        })?;
+        match covered.mounts.map_err(unknown)?.into_iter().find(|mount| !mount.is_covered) {
+            Some(mount) => {
+                Err(format!("Podman mounts this machine's files at {} in every container", mount.cover.path))
+            }
+            None => Ok(covers),
         }
     }
 
-    async fn run_pod(&self, engine: &Engine, runtime: Option<&str>) -> Result<Isolation, TrialFailure> {
+    async fn run_pod(
+        &self,
+        engine: &Engine,
+        runtime: Option<&str>,
+        covers: Option<Covers>,
+    ) -> Result<Report, TrialFailure> {
         let workspace = Workspace::create(&self.folder).map_err(|error| TrialFailure::files(&self.folder, &error))?;
         let (sender, events) = mpsc::channel(1);
         let own = engine.for_owner(OWNER.to_owned(), workspace.path());
+        own.covers.send_replace(covers);
         let driver = Containers::assemble(self.config(&workspace, engine), own, Arc::clone(&self.program), sender);
         driver.engine.admission.send_replace(Admission::All);
         let result = tokio::select! {
@@ -144,11 +186,7 @@ impl Trial {
         {
             engine.default_ulimits.lock().clone_from(&report.ulimits);
         }
-        let info = &engine.profile().info;
-        match result {
-            Ok(report) => Isolation::of(&report, info, runtime),
-            Err((step, detail)) => Err(TrialFailure::of_pod(step, &detail, info, runtime)),
-        }
+        result.map_err(|(step, detail)| TrialFailure::of_pod(step, &detail, &engine.profile().info, runtime))
     }
 
     fn config(&self, workspace: &Workspace, engine: &Engine) -> ContainersConfig {

@@ -70,7 +70,7 @@ impl OneOff {
         let Self { run, member, command, name } = self;
         let engine = &run.workload.engine;
         engine.remove(name).await.map_err(refused)?;
-        engine.create(name, self.settings().await?).await.map_err(refused)?;
+        engine.create(name, self.settings().await?, engine.defaults_for(&run.workload.spec)).await.map_err(refused)?;
         let streams = command.streams;
         let attached =
             if streams.tty { attach_terminal(name, streams).await } else { engine.attach_pipes(name, streams).await };

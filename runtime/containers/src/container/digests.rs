@@ -10,6 +10,7 @@ use rear_proto::pod::{Container, VolumeSource};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
+use super::covers::Covers;
 use crate::engine::label;
 use crate::engine::labels::{DEFINITION, SETTINGS, SPEC};
 use driver::variables::Variables;
@@ -28,6 +29,11 @@ impl Digests {
     /// A guest's control group is among the settings that this machine chooses.
     pub(crate) fn of_guest(self) -> Self {
         Self { settings: format!("{}-guest", self.settings), ..self }
+    }
+
+    /// So are its covers.
+    pub(crate) fn with_covers(self, covers: Option<&Covers>) -> Self {
+        Self { settings: self.settings + &covers.map(Covers::suffix).unwrap_or_default(), ..self }
     }
 }
 

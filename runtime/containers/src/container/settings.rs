@@ -22,8 +22,8 @@ use rear_proto::tasks::{IMAGE_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE};
 
 use super::digests::Digests;
 use crate::cpu::limit::billionths;
-use crate::engine::Engine;
 use crate::engine::labels::{DEFINITION, IMAGE, KEPT, SETTINGS};
+use crate::engine::{Defaults, Engine};
 use crate::gpu::assignment;
 use crate::images::Image;
 use crate::namespace::program::Program;
@@ -99,8 +99,8 @@ impl Engine {
     /// Creates a container that has no files except those of its mounts.
     pub(crate) async fn create_empty(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
         self.create_empty_image().await?;
-        self.create(name, ContainerCreateBody { image: Some(EMPTY_IMAGE.to_owned()), stop_timeout: Some(0), ..body })
-            .await
+        let body = ContainerCreateBody { image: Some(EMPTY_IMAGE.to_owned()), stop_timeout: Some(0), ..body };
+        self.create(name, body, Defaults::Kept).await
     }
 
     /// Returns the settings of the container that holds a pod's network namespace.
@@ -126,7 +126,8 @@ impl Engine {
         plan: ContainerPlan<'_>,
         volumes: &[String],
     ) -> Result<(), Error> {
-        self.create(name, self.container_settings(name, plan, volumes).await?).await
+        let defaults = self.defaults_for(plan.spec);
+        self.create(name, self.container_settings(name, plan, volumes).await?, defaults).await
     }
 
     pub(crate) async fn container_settings(
@@ -240,6 +241,9 @@ impl Engine {
             security_opt: (!has_sudo).then(|| vec![NO_NEW_PRIVILEGES.to_owned()]),
             ..isolated(capabilities)
         };
+        if let Some(covers) = self.covers_for(spec)? {
+            covers.add_to(&mut host);
+        }
         if is_guest {
             self.rank_as_guest(&mut host, limits, &namespace, container.worker).await;
         }
@@ -329,7 +333,7 @@ fn mounts_of(program: &Program) -> impl Iterator<Item = Mount> {
     program.mounts().into_iter().map(|(source, target)| bound(&source, target, true))
 }
 
-fn bound(source: &str, target: String, read_only: bool) -> Mount {
+pub(super) fn bound(source: &str, target: String, read_only: bool) -> Mount {
     Mount {
         typ: Some(MountType::BIND),
         source: Some(source.to_owned()),

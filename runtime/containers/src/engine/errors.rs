@@ -18,6 +18,8 @@ pub(crate) const NO_ROOM: &str = "the provider's disk has too little free space 
 pub(crate) const BROKEN_COPY: &str = "the copy of the image was interrupted or damaged";
 /// The message for a container that the engine has created without its GPUs.
 pub(crate) const NO_DEVICES: &str = "the node's container engine ignored the request for GPUs";
+/// The message for a container of another domain that would get files of this machine.
+pub(crate) const NOT_COVERED: &str = "the provider's container engine can't isolate other domains' containers";
 /// These work for every kind of submission.
 const LOGIN_REMEDY: &str =
     "run `docker login` and try again, adding --with-registry-auth if the workload runs on another node";
@@ -171,7 +173,7 @@ pub(crate) fn public_message(error: &Error) -> String {
     let text = message(error);
     let known = OF_PROGRAM
         .into_iter()
-        .chain(["not found", TOO_LARGE, NO_DEVICES, BROKEN_COPY])
+        .chain(["not found", TOO_LARGE, NO_DEVICES, NOT_COVERED, BROKEN_COPY])
         .find_map(|start| text.find(start));
     let part = known.map(|at| text[at..].chars().take(200).collect());
     part.unwrap_or_else(|| "the provider's container engine refused it".to_owned())

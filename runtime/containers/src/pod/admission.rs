@@ -41,10 +41,15 @@ impl Workload {
             }
             std::future::pending().await
         };
-        let mut admission = self.engine.admission.subscribe();
+        let admitted = async {
+            drop(self.engine.admission.subscribe().wait_for(|admitted| *admitted >= needed).await);
+            if self.engine.must_cover(&self.spec) {
+                drop(self.engine.covers.subscribe().wait_for(Option::is_some).await);
+            }
+        };
         tokio::select! {
             biased;
-            _ = admission.wait_for(|admitted| *admitted >= needed) => {}
+            () = admitted => {}
             () = self.lifecycle.stop_requested() => {}
             () = self.lifecycle.closing() => {}
             () = reporting => {}

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bollard::errors::Error;
 use bollard::models::ContainerConfig;
+use driver::image::check_variables;
 use driver::library::{self, Library, not_copied};
 use driver::lifecycle::Ended;
 use driver::pod::{Pull, content, limits};
@@ -19,11 +20,12 @@ use rear_proto::pod::{Container, Value};
 use tokio::sync::{SetOnce, watch};
 
 use super::Workload;
+use crate::container::covers::Covers;
 use crate::container::settings::EMPTY_IMAGE;
 use crate::container::{Member, digests};
 use crate::disk::Arrival;
 use crate::engine::errors::{PullFailure, lost, other_architecture, public_message};
-use crate::engine::labels::SPEC;
+use crate::engine::labels::{SETTINGS, SPEC};
 use crate::engine::parts::Parts;
 use crate::engine::{label, time};
 use crate::gpu::assignment::{self, Claim};
@@ -94,7 +96,13 @@ impl Planner<'_> {
             let name = engine.volume_by_key(&spec.id, &file_key(name));
             !parts.persistent.contains(&name) && !parts.scratch.contains(&name)
         });
-        let earlier = if is_new || is_outdated { Earlier::Absent } else { self.earlier(&parts).await.map_err(lost)? };
+        let covers = engine.covers_for(spec).map_err(lost)?;
+        let lacks_covers = self.lacks_covers(covers.as_ref()).await.map_err(lost)?;
+        let earlier = if is_new || is_outdated || lacks_covers {
+            Earlier::Absent
+        } else {
+            self.earlier(&parts).await.map_err(lost)?
+        };
         let is_adopted = matches!(earlier, Earlier::Running(_));
         let keeps_images = self.workload.keeps_files() && !data.options().renews_images;
         let arrival = match (is_adopted, parts.has_data()) {
@@ -109,6 +117,7 @@ impl Planner<'_> {
             let gpus = assignment::of_container(spec, &devices, number);
             let digests = digests::digests(spec, container, &gpus, &folders, folder).map_err(Ended::Final)?;
             let digests = if self.workload.is_guest { digests.of_guest() } else { digests };
+            let digests = digests.with_covers(covers.as_ref());
             let found = engine.find(&name).await.map_err(lost)?;
             let found =
                 found.filter(|found| is_adopted || keeps_images && digests::has_definition(found, spec, &digests));
@@ -160,6 +169,18 @@ impl Planner<'_> {
         let containers = members.split_off(spec.pod.init_containers.len());
         let was_stopped = earlier == Earlier::Stopped && !parts.members.is_empty();
         Ok(Members { is_adopted: AtomicBool::new(is_adopted), was_stopped, init: members, containers })
+    }
+
+    /// Returns whether an earlier run has left a container with other covers, which must not go on running.
+    async fn lacks_covers(&self, covers: Option<&Covers>) -> Result<bool, Error> {
+        let Some(suffix) = covers.map(Covers::suffix) else { return Ok(false) };
+        for container in self.workload.spec.pod.all_containers() {
+            let found = self.workload.engine.find(&self.workload.name_of(container)).await?;
+            if found.is_some_and(|found| !label(&found, SETTINGS).is_some_and(|digest| digest.ends_with(&suffix))) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn earlier(&self, parts: &Parts) -> Result<Earlier, Error> {
@@ -230,6 +251,7 @@ impl Planner<'_> {
         } else {
             self.runnable(container, self.registry_image(container, secrets).await?)?
         };
+        check_variables(without_digest(&container.image), &image.variables).map_err(Ended::Final)?;
         if container.non_root && container.user.unwrap_or(u32::from(!image.is_root)) == 0 {
             let reason =
                 format!("image '{}' runs as root, which the pod forbids: set a user id other than 0", container.image);

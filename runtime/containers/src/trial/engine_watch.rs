@@ -1,6 +1,7 @@
 //! Follows the engine as it appears, changes and disappears, and decides when it needs a trial.
 
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -17,6 +18,8 @@ use crate::engine::{Admission, Engine};
 const PINGS_PER_COMPARISON: u32 = 20;
 /// First and longest pause before a failed trial is repeated with an unchanged engine.
 const RETRY_BACKOFF: Backoff = Backoff { first: Span::secs(5), longest: Span::secs(120) };
+/// Time between two trials of Podman, whose default mounts can change without a sign, as when systemd restarts its service.
+const PODMAN_TRIAL_INTERVAL: Duration = Duration::from_secs(600);
 /// Longest time for the removal of unused images before pods give way.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -59,6 +62,7 @@ impl EngineWatch {
                 continue;
             }
             let socket = self.socket_identity();
+            let mount_lists = mount_lists();
             let mut trial = std::pin::pin!(self.trial.run(&self.engine));
             let verdict = tokio::select! {
                 verdict = &mut trial => verdict,
@@ -69,8 +73,13 @@ impl EngineWatch {
                 }
             };
             let has_passed = verdict.is_ok();
-            if let Ok(isolation) = &verdict {
-                tracing::info!(?isolation, "the container engine ran a trial pod successfully");
+            let is_refused = matches!(verdict, Ok(Isolation::Refused(_)));
+            let is_news = self.verdicts.borrow().as_ref() != Some(&verdict);
+            match &verdict {
+                _ if !is_news => {}
+                Ok(Isolation::Refused(problem)) => tracing::warn!("other domains' containers won't start: {problem}"),
+                Ok(isolation) => tracing::info!(?isolation, "the container engine ran a trial pod successfully"),
+                Err(_) => {}
             }
             self.engine.admission.send_replace(if has_passed { Admission::All } else { Admission::Known });
             self.verdicts.send_replace(Some(verdict));
@@ -78,7 +87,8 @@ impl EngineWatch {
                 () = closing.cancelled() => return None,
                 () = self.until_changed(socket) => pauses.reset(),
                 () = self.withdraw_when_hung() => pauses.reset(),
-                () = sleep(pauses.after_failure()), if !has_passed => {}
+                () = sleep(pauses.after_failure()), if !has_passed || is_refused => {}
+                () = until_mounts_may_differ(mount_lists), if !self.engine.profile().is_docker => pauses.reset(),
             }
         }
     }
@@ -123,6 +133,23 @@ impl EngineWatch {
     fn socket_identity(&self) -> Option<(u64, i64)> {
         self.engine.socket()?.metadata().ok().map(|file| (file.ino(), file.ctime()))
     }
+}
+
+/// Returns the contents of each `mounts.conf`. Podman reads these files whenever it starts a container.
+fn mount_lists() -> Vec<Option<Vec<u8>>> {
+    let of_user = std::env::home_dir().map(|home| home.join(".config"));
+    let folders = ["/usr/share", "/etc"].map(PathBuf::from).into_iter().chain(of_user);
+    folders.map(|folder| std::fs::read(folder.join("containers/mounts.conf")).ok()).collect()
+}
+
+/// Waits until Podman needs another trial. `tried` are the lists at the start of the last one.
+async fn until_mounts_may_differ(tried: Vec<Option<Vec<u8>>>) {
+    let changing = async {
+        while mount_lists() == tried {
+            sleep(PING_INTERVAL).await;
+        }
+    };
+    let _ = tokio::time::timeout(PODMAN_TRIAL_INTERVAL, changing).await;
 }
 
 /// Looks at the engine's disk until the driver is gone, and removes unused images during a shortage.

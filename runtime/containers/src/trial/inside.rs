@@ -9,6 +9,7 @@ use std::time::Duration;
 use driver::program::WORKER_ARGS;
 use serde::{Deserialize, Serialize};
 
+use super::mounts::{self, AddedMount};
 use crate::container::ulimits::DefaultUlimits;
 use crate::usage::cgroups::{self, AppliedLimits};
 
@@ -38,6 +39,9 @@ pub(super) struct Report {
     pub(super) kernel: String,
     /// Whether its root is an unprivileged user outside.
     pub(super) is_remapped: bool,
+    pub(super) mounts: Result<Vec<AddedMount>, String>,
+    /// The device files that the engine has added. Only the engine knows them, so they are filled in outside.
+    pub(super) devices: Vec<String>,
 }
 
 /// Runs the checks inside a trial pod, and then greets each connection until the process is ended.
@@ -56,6 +60,8 @@ pub fn serve_trial() -> io::Result<()> {
         name: text(call_neighbour()),
         kernel: kernel(),
         is_remapped: users.split_whitespace().nth(1).is_some_and(|outside| outside != "0"),
+        mounts: mounts::added(),
+        devices: Vec::new(),
     };
     writeln!(io::stdout(), "{}", serde_json::to_string(&report)?)?;
     loop {

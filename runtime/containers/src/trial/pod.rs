@@ -54,15 +54,16 @@ impl Network for Neighbour {
     }
 }
 
-/// Runs all checks, and leaves the pod to the caller.
+/// Runs all checks, and leaves the pod to the caller. If the driver has covers, the pod counts as another domain's.
 pub(super) async fn check(
     driver: &Containers,
     mut events: mpsc::Receiver<Event>,
     id: &str,
     runtime: Option<&str>,
 ) -> Result<Report, Failed> {
+    let is_foreign = driver.engine.covers.borrow().is_some();
     driver.engine.create_empty_image().await.map_err(refused)?;
-    let start = Start::Pod(spec(id, runtime));
+    let start = Start::Pod(PodSpec { is_foreign, ..spec(id, runtime) });
     driver.start(start).await.map_err(|error| (TrialStep::Start, error.to_string()))?;
     let mut checking = std::pin::pin!(check_running(driver, id));
     let reason = loop {
@@ -81,12 +82,15 @@ pub(super) async fn check(
 }
 
 async fn check_running(driver: &Containers, id: &str) -> Result<Report, Failed> {
-    let report = read_report(driver, id).await.ok_or((TrialStep::Start, "it has disappeared".to_owned()))?;
+    let mut report = read_report(driver, id).await.ok_or((TrialStep::Start, "it has disappeared".to_owned()))?;
     let engine = &driver.engine;
     let container = driver.engine.container(id, 0);
+    let inspected = engine.inspect(&container).await.map_err(refused)?;
+    let devices = inspected.host_config.and_then(|host| host.devices).unwrap_or_default();
+    report.devices = devices.into_iter().filter_map(|device| device.path_in_container).collect();
     let mut missing = report.limits.missing(LIMITS);
     if !missing.is_empty()
-        && let Some(id) = engine.inspect(&container).await.map_err(refused)?.id
+        && let Some(id) = inspected.id
     {
         // A sandbox such as gVisor hides the control groups that limit it.
         let outside = tokio::task::spawn_blocking(move || cgroups::limits_of(&id)).await.unwrap_or_default();

@@ -25,6 +25,8 @@ pub enum Isolation {
     Rootless,
     /// The OCI runtime with this name gives it a separate kernel.
     Sandbox(String),
+    /// Podman would give it files or devices of this machine, so other domains' containers don't start.
+    Refused(EngineProblem),
 }
 
 /// Why an engine has failed its trial.
@@ -63,6 +65,12 @@ pub enum TrialStep {
 }
 
 impl Isolation {
+    pub(super) fn refused(found: String) -> Self {
+        let remedy = "remove that entry from `volumes`, `mounts` or `devices` in Podman's containers.conf, or from its \
+            mounts.conf (an empty /etc/containers/mounts.conf replaces the system's), and restart Podman's service";
+        Self::Refused(EngineProblem { found, remedy: remedy.to_owned() })
+    }
+
     /// Returns what a pod has seen. Fails if the engine has ignored its `runtime`.
     pub(super) fn of(report: &Report, info: &SystemInfo, runtime: Option<&str>) -> Result<Self, TrialFailure> {
         let own = kernel();
@@ -91,6 +99,7 @@ impl fmt::Display for Isolation {
             Self::UserNamespace => "containers in a user namespace",
             Self::Rootless => "rootless containers",
             Self::Sandbox(runtime) => return write!(f, "sandboxes with their own kernel (runtime {runtime})"),
+            Self::Refused(problem) => return write!(f, "no containers for other domains, because {problem}"),
         };
         write!(f, "{kind}, which share this machine's kernel")
     }
@@ -206,6 +215,8 @@ mod tests {
                 name: Ok(()),
                 kernel,
                 is_remapped,
+                mounts: Ok(Vec::new()),
+                devices: Vec::new(),
             };
             Isolation::of(&report, &podman, Some(runtime))
         };

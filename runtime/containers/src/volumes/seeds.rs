@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig};
-use bollard::query_parameters::CreateContainerOptionsBuilder;
 use driver::lifecycle::Ended;
+use driver::pod::PodSpec;
 use driver::{Cause, Reason};
 use pod_files::Owner;
 use pod_files::merge::{Seed, describe, record_of};
@@ -32,7 +32,7 @@ impl Workload {
             let earlier = tokio::fs::read(self.earlier_record(volume)).await.unwrap_or_default();
             let seed = Seed {
                 volume: number,
-                owner: self.engine.owner_of(&self.spec.id, planned).await.map_err(lost)?,
+                owner: self.engine.owner_of(&self.spec, planned).await.map_err(lost)?,
                 files: planned.files.clone(),
                 original: planned.original.as_ref().map(|_| Path::new(ORIGINALS).join(number.to_string())),
                 record: volume.has_outer_record().then(|| record_in_helper(&self.engine.volume(&self.spec.id, volume))),
@@ -96,21 +96,25 @@ impl Workload {
 
 impl Engine {
     /// Finds the ids of the files' owner.
-    async fn owner_of(&self, id: &str, PlannedSeed { user, image, .. }: &PlannedSeed) -> Result<Owner, Error> {
+    async fn owner_of(&self, spec: &PodSpec, PlannedSeed { user, image, .. }: &PlannedSeed) -> Result<Owner, Error> {
         if user.is_empty() {
             return Ok(Owner::default());
         }
         // Engines read files only from containers. This one never starts, and its labels get it removed with the pod.
-        let name = format!("{}-users", self.name(id));
+        let name = format!("{}-users", self.name(&spec.id));
+        let mut host = HostConfig { network_mode: Some("none".to_owned()), ..HostConfig::default() };
+        if let Some(covers) = self.covers_for(spec)? {
+            covers.add_to(&mut host);
+        }
         let body = ContainerCreateBody {
             image: Some(image.clone()),
             entrypoint: Some(vec!["/".to_owned()]),
-            labels: Some(self.labels(id, "")),
-            host_config: Some(HostConfig { network_mode: Some("none".to_owned()), ..HostConfig::default() }),
+            labels: Some(self.labels(&spec.id, "")),
+            host_config: Some(host),
             ..ContainerCreateBody::default()
         };
         self.remove(&name).await?;
-        self.docker.create_container(Some(CreateContainerOptionsBuilder::default().name(&name).build()), body).await?;
+        self.create(&name, body, self.defaults_for(spec)).await?;
         let owner = self.owner(&name, user).await;
         self.remove(&name).await?;
         Ok(owner)

@@ -7,7 +7,7 @@ use rear_proto::pod::{Container, Value, Variable};
 const NAME: &str = "PATH";
 const REFERENCE: &str = "$(PATH)";
 /// What engines use for an image that sets none.
-const USUAL: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub const USUAL: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Returns the `PATH` among an image's `NAME=VALUE` entries.
 pub fn of_image(variables: &[String]) -> Option<String> {

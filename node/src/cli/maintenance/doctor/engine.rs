@@ -71,6 +71,14 @@ pub(super) fn is_used(config: &Config) -> bool {
 fn of_trial(trial: Result<Isolation, TrialFailure>, engine: &Path) -> [Check; 2] {
     let engine = engine.display();
     match trial {
+        Ok(Isolation::Refused(problem)) => [
+            Check::warning(
+                CONTAINERS,
+                format!("other domains' containers won't start: {}", problem.found),
+                problem.remedy,
+            ),
+            Check::ok(LIMITS, "the engine limits memory, CPU and processes"),
+        ],
         Ok(isolation) => [
             Check::ok(
                 CONTAINERS,
