@@ -5,6 +5,7 @@
 //! | `machine.rs`, `engine.rs`, `cluster.rs` | checks of the data directory, the machine, its container engine and its cluster, which need no
 //! daemon |
 //! | `engine_disk.rs` | checks of the container engine's disk and rights |
+//! | `escapes.rs` | engines and runtimes with known ways out of a container |
 //! | `guests.rs` | how far guests yield to the owner's other programs |
 //! | `gpus.rs` | checks of this machine's GPUs, with and without the daemon |
 //! | `daemon.rs`, `network.rs`, `limits.rs` | checks of the running daemon: its warnings, its domain and partners; its connections; its limits |
@@ -13,6 +14,7 @@ mod cluster;
 mod daemon;
 mod engine;
 pub(crate) mod engine_disk;
+mod escapes;
 mod gpus;
 mod guests;
 mod limits;
@@ -43,13 +45,15 @@ pub(crate) struct DoctorArgs {
 async fn all(global: &Global) -> Vec<Check> {
     let (mut checks, config) = machine::checks(global);
     checks.extend(engine::checks(config.as_ref()).await);
-    let (of_engine, of_gpus, of_cluster, of_daemon) = tokio::join!(
+    let (of_engine, of_versions, of_gpus, of_cluster, of_daemon) = tokio::join!(
         engine_disk::checks(config.as_ref()),
+        escapes::checks(config.as_ref()),
         gpus::devices(config.as_ref()),
         cluster::checks(config.as_ref()),
         daemon::checks(global, config.as_ref())
     );
     checks.extend(of_engine);
+    checks.extend(of_versions);
     checks.extend(of_gpus);
     checks.extend(of_cluster);
     checks.extend(of_daemon);
