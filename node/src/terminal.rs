@@ -12,6 +12,7 @@ use nix::unistd::{getpgid, getpgrp, getppid, getsid};
 use rustix::{
     event::{PollFd, PollFlags, poll},
     io::Errno,
+    termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr},
 };
 use tokio::sync::oneshot;
 
@@ -87,6 +88,20 @@ pub(crate) fn confirm(question: &str) -> io::Result<bool> {
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
     Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
+}
+
+/// Asks a question on standard error, and returns the answer, which the terminal doesn't show.
+pub(crate) fn ask_secret(question: &str) -> io::Result<String> {
+    let former = tcgetattr(io::stdin())?;
+    let mut silent = former.clone();
+    silent.local_modes.remove(LocalModes::ECHO);
+    silent.local_modes.insert(LocalModes::ECHONL);
+    tcsetattr(io::stdin(), OptionalActions::Now, &silent)?;
+    let mut answer = String::new();
+    let asked = write!(anstream::stderr().lock(), "{question} ").and_then(|()| io::stdin().read_line(&mut answer));
+    tcsetattr(io::stdin(), OptionalActions::Now, &former)?;
+    asked?;
+    Ok(answer.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// Returns whether a script runs this command, although it may have the script's terminal. Unlike an interactive shell, a script

@@ -81,6 +81,7 @@ async fn job_or_one_task_runs_again_unless_something_has_changed() {
     assert!(!record.contains(&kernel::Digest::of(b"hunter2").to_string()), "{record}");
 
     assert_refused(&job(&lab, "rerun batch").await, &["variables KEY"]);
+    assert_refused(&job(&lab, "rerun batch -e KEY=other").await, &["the variable KEY has changed", "1 difference "]);
     assert_refused(&job(&lab, "rerun batch/4 -e KEY=s3cret").await, &["no task 4"]);
     let output = job(&lab, "rerun results/record.yaml/2 -e KEY=s3cret --name one").await;
     assert_eq!(output.code, Some(0), "{output:?}");
@@ -97,6 +98,31 @@ async fn job_or_one_task_runs_again_unless_something_has_changed() {
     assert_eq!(lab.read("results/.earlier/1/1/line"), "1/3 010 s3cret nohunter2\n");
     assert_eq!(lab.read("results/.earlier/1/record.yaml"), record);
     assert!(!lab.folder.join("results/reruns").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn secrets_stay_out_of_the_record_and_are_passed_again() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let options = "--out results --at-once 1 --each url=https://ana:tulip@h/a,https://h/b --each api_key=rose";
+    let output =
+        finish(lab.run(options, "PGPASSWORD='da$isy 1'; echo $PGPASSWORD {url} {api_key} >results/line")).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    let shown = job(&lab, "show batch").await.stdout;
+    for text in [lab.read("results/record.yaml"), lab.read("results/tasks.tsv"), shown] {
+        assert!(text.contains("https://<hidden:LOGIN>@h/a"), "{text}");
+        for secret in ["tulip", "rose", "isy"] {
+            assert!(!text.contains(secret), "{text}");
+        }
+    }
+
+    assert_refused(&job(&lab, "rerun batch --force").await, &["API_KEY", "LOGIN", "PGPASSWORD", "-e NAME"]);
+    let output = job(&lab, "rerun batch/2 -e PGPASSWORD=other -e API_KEY=rose").await;
+    assert_refused(&output, &["the hidden value PGPASSWORD has changed", "1 difference "]);
+    let values = ["-e", "PGPASSWORD=da$isy 1", "-e", "API_KEY=rose", "-e", "LOGIN=ana:tulip"];
+    let output = finish(lab.program(&[&["job", "rerun", "results/record.yaml"], &values[..]].concat())).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(lab.read("results/1/line"), "da$isy 1 https://ana:tulip@h/a rose\n");
+    assert!(!lab.read("results/record.yaml").contains("tulip"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

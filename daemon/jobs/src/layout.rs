@@ -5,10 +5,14 @@
 //! | `destinations.rs` | decides where each task's files go |
 //! | `places.rs` | the names and links that are set aside |
 //! | `table.rs`, `record.rs` | `tasks.tsv`; `record.yaml` |
+//! | `secret_names.rs`, `secrets.rs`, `redaction.rs` | the names of secrets; finds them in text; hides them |
 
 mod destinations;
 mod places;
 pub(crate) mod record;
+mod redaction;
+mod secret_names;
+mod secrets;
 mod table;
 
 use std::{
@@ -23,7 +27,8 @@ use worker::archive::Hashing;
 pub use self::{
     destinations::{Destinations, FAILED, TABLE},
     places::{EARLIER, Harmless, MAX_NAME, Place, Scope, beside, is_trusted},
-    record::{HIDDEN_LOGIN, RECORD, digest_text, program, record_text, recorded_values, symlink_text},
+    record::{RECORD, digest_text, program, record_text, recorded_values, symlink_text, variables},
+    redaction::{Redaction, UNNAMED_LOGIN, hidden_names, redact, restore, value_digest},
     table::{HEADER, Table},
 };
 

@@ -20,7 +20,7 @@ use worker::values::{List, Values};
 use crate::{
     Jobs,
     after::describe_gathered,
-    layout::{program, record::spec},
+    layout::{program, record::spec, redact},
     store::Folder,
 };
 
@@ -63,6 +63,18 @@ impl Jobs {
         &self,
         is_wanted: impl Fn(IntentId, &str) -> bool + Send + 'static,
     ) -> io::Result<Option<JobRecord>> {
+        let mut record = self.read_record(is_wanted).await?;
+        // The file may have been written under other rules.
+        if let Some(record) = &mut record {
+            redact(record);
+        }
+        Ok(record)
+    }
+
+    async fn read_record(
+        &self,
+        is_wanted: impl Fn(IntentId, &str) -> bool + Send + 'static,
+    ) -> io::Result<Option<JobRecord>> {
         let folder = self.records();
         spawn_blocking(move || {
             let mut records = Vec::new();
@@ -98,7 +110,7 @@ impl Jobs {
         });
         let Some((intent, arrived)) = reading.await.map_err(io::Error::other)? else { return Ok(None) };
         let Some((_, tasks)) = intent.job() else { return Ok(None) };
-        let stored = self.stored_record(move |known, _| known == id).await?;
+        let stored = self.read_record(move |known, _| known == id).await?;
         let mut status = stored.map_or_else(|| new_status(id, arrived), |record| record.status);
 
         if let Some(RecordBody { origin, input }) = described {
@@ -112,10 +124,10 @@ impl Jobs {
         }
         status.after = intent.earlier_jobs().to_vec();
         self.add_earlier_results(&intent, &mut status).await;
-        // The values never change, and the stored ones remain if the input is lost.
-        if status.values.is_empty()
-            && let Some(input) = intent.input()
+        // The stored values remain if the input is lost. Otherwise all secrets are hidden together, so that each gets its own name.
+        if let Some(input) = intent.input()
             && let Ok(Values { lists, only }) = self.0.inputs.values(&input).await
+            && (status.values.is_empty() || !lists.is_empty())
         {
             let lists = lists.into_iter();
             status.values =
@@ -130,7 +142,8 @@ impl Jobs {
         let sources = status.inputs.last().map_or(&[][..], |input| &input.sources);
         let Some(spec) = spec(&intent, status.origin.as_ref(), sources) else { return Ok(None) };
         let metadata = BTreeMap::from([("name".to_owned(), intent.name.clone())]);
-        let record = JobRecord { api_version: "tombolo/v1".into(), kind: "Intent".into(), metadata, spec, status };
+        let mut record = JobRecord { api_version: "tombolo/v1".into(), kind: "Intent".into(), metadata, spec, status };
+        redact(&mut record);
         Ok(Some((intent.full_name(), record)))
     }
 
@@ -157,6 +170,7 @@ fn new_status(id: IntentId, arrived: Time) -> RecordStatus {
         submitted: format!("{time:.3}"),
         after: Vec::new(),
         values: Vec::new(),
+        hidden: BTreeMap::new(),
         task: None,
         of_tasks: None,
         runs: Vec::new(),

@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The intent file of a job, with a `status` that says what the job ran with. It has no values of variables, and no logins.
+/// The intent file of a job, with a `status` that says what the job ran with. It has no values of variables, and a
+/// marker such as `<hidden:TOKEN>` in place of each login, token, key or password.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JobRecord {
@@ -37,6 +38,9 @@ pub struct RecordStatus {
     /// The lists from `--each`. There is a task for each combination, and the last list changes fastest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<ValueList>,
+    /// A short digest of each hidden value, salted with the job's id, by the name in its marker.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hidden: BTreeMap<String, String>,
     /// If the job repeats one task of another job, the number of that task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<u32>,
@@ -92,6 +96,9 @@ pub struct JobOrigin {
     /// The names of the user's environment variables.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub variables: BTreeSet<String>,
+    /// A short, salted digest of each variable's value, if the client has described it.
+    #[serde(rename = "variableDigests", skip_serializing_if = "BTreeMap::is_empty")]
+    pub variable_digests: BTreeMap<String, String>,
     /// The installed packages, by their folder in the container.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub packages: BTreeMap<String, RecordedPackages>,
@@ -104,7 +111,7 @@ pub struct JobOrigin {
     /// Whether `--here` has kept the job from the lab's node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub here: bool,
-    /// The random text in the digests that start with `salted:`.
+    /// The random text in the digests that start with `salted:`, and in those of variables.
     pub salt: String,
 }
 

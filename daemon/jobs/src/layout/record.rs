@@ -1,18 +1,19 @@
-//! `record.yaml`: writes a job as an intent file, without anything that may be secret.
+//! `record.yaml`: writes a job as an intent file, without its variables.
 
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 use daemon_schema::{JobOrigin, JobRecord, RecordStatus, ValueList};
 use kernel::Digest;
-use orchestrator::intent::{Image, Intent, OutKind};
-use rear_proto::{library::Reference, pod::VolumeSource};
+use orchestrator::intent::{Image, Intent, OutKind, Workload};
+use rear_proto::{
+    library::Reference,
+    pod::{self, VolumeSource},
+};
 use serde_json::{Map, Value, json};
 use worker::values::{List, Values};
 
 /// The record of a job with many tasks, beside its table.
 pub const RECORD: &str = "record.yaml";
-/// What a record has in place of the login in a URL.
-pub const HIDDEN_LOGIN: &str = "://***@";
 /// Shorter contents may be a password, whose plain digest anybody could look up.
 const SHORT: u64 = 1 << 10;
 
@@ -46,7 +47,8 @@ pub fn recorded_values(status: &RecordStatus) -> Values {
     Values { lists: lists.collect(), only: status.task.zip(status.of_tasks) }
 }
 
-/// Returns the `spec` of an intent file with the job alone. `sources` are those of its current input.
+/// Returns the `spec` of an intent file with the job alone. `sources` are those of its current input. It still has the
+/// secrets of the command.
 pub(crate) fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[String]) -> Option<Value> {
     let (component, tasks) = intent.job()?;
     let workload = &component.workload;
@@ -56,11 +58,11 @@ pub(crate) fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[Strin
     let resources = workload.resources;
     let mut fields = json!({
         "name": workload.name,
-        "args": hide_logins(&workload.args),
+        "args": workload.args,
         "in": sources,
         "out": Vec::from_iter(out.iter().map(ToString::to_string)),
         "outFile": Vec::from_iter(files.iter().map(|file| &file.path)),
-        "setup": hide_logins(worker.setup.as_slice()).pop(),
+        "setup": worker.setup,
         "reach": workload.reach,
         "wall": workload.wall,
         "resources": {
@@ -86,8 +88,8 @@ pub(crate) fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[Strin
         Image::Oci(_) => {}
         Image::Pod(pod) => {
             let container = pod.containers.first()?;
-            fields["command"] = json!(hide_logins(&container.command));
-            fields["args"] = json!(hide_logins(&container.args));
+            fields["command"] = json!(container.command);
+            fields["args"] = json!(container.args);
             for mount in &container.mounts {
                 let volume = pod.volumes.iter().find(|volume| volume.name == mount.volume);
                 if let Some(VolumeSource::Library { reference }) = volume.map(|volume| &volume.source) {
@@ -123,30 +125,24 @@ pub fn program(intent: &Intent) -> String {
     }
 }
 
+/// Returns the variables of a workload as its program gets them. Those whose values only the provider knows are empty.
+pub fn variables(workload: &Workload) -> BTreeMap<String, String> {
+    let mut workload = workload.clone();
+    let Some(pod) = workload.make_pod() else { return workload.env };
+    let mut variables = BTreeMap::new();
+    for variable in pod.containers.iter().flat_map(|container| &container.env) {
+        let value = if let pod::Value::Text(text) = &variable.value { text.replace("$$", "$") } else { String::new() };
+        variables.insert(variable.name.clone(), value);
+    }
+    variables
+}
+
 /// Removes the fields that are empty or false.
 fn without_defaults(value: Value) -> Value {
     let Value::Object(fields) = value else { return value };
     let defaults = [Value::Null, json!(false), json!([]), json!({})];
     let fields = fields.into_iter().map(|(name, field)| (name, without_defaults(field)));
     fields.filter(|(_, field)| !defaults.contains(field)).collect()
-}
-
-/// Hides the logins in URLs, such as that of a package index in a command.
-fn hide_logins(words: &[String]) -> Vec<String> {
-    let mut hidden = Vec::new();
-    for word in words {
-        let mut parts = word.split("://");
-        let mut text = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            let authority = part.split(['/', ' ', '\n', '\t']).next().unwrap_or_default();
-            match authority.rfind('@') {
-                Some(at) => text.extend([HIDDEN_LOGIN, &part[at + 1..]]),
-                None => text.extend(["://", part]),
-            }
-        }
-        hidden.push(text);
-    }
-    hidden
 }
 
 #[cfg(test)]
@@ -176,11 +172,5 @@ mod tests {
             }],
         }));
         assert_eq!(intent(&spec(&job, None, &[]).unwrap()), job);
-    }
-
-    #[test]
-    fn logins_in_urls_are_hidden() {
-        let words = ["pip -i https://ana:p@ss@index.org/a@b git://token@host", "http://host/@x a@b"].map(str::to_owned);
-        assert_eq!(hide_logins(&words), ["pip -i https://***@index.org/a@b git://***@host", "http://host/@x a@b"]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use daemon_schema::{JobRecord, TaskResult};
 
-use super::record::recorded_values;
+use super::{Redaction, record::recorded_values};
 
 /// The start of every table. The column `input` follows, and then one for each named list of values.
 pub const HEADER: &str = "task\tvalue\texit\tprovider\tstart\tseconds\tpeak_memory\tinterruptions\tnotes";
@@ -61,12 +61,21 @@ impl Table {
         }
         let mut text = header.join("\t") + "\n";
         for (task, line) in lines {
-            let named = values.of(task).into_iter().filter(|(name, _)| name.is_some());
+            let own = values.of(task);
+            let line = if own.is_empty() { line } else { with_value(&line, &own) };
+            let named = own.into_iter().filter(|(name, _)| name.is_some());
             text += &named.fold(line, |line, (_, value)| line + "\t" + &field(value));
             text.push('\n');
         }
         text
     }
+}
+
+/// Replaces the field `value` with a task's values from the record, which knows from their names whether they are secret.
+fn with_value(line: &str, values: &[(Option<&str>, &str)]) -> String {
+    let value = field(&values.iter().map(|(_, value)| *value).collect::<Vec<_>>().join(" "));
+    let fields = line.split('\t').enumerate().map(|(column, old)| if column == 1 { &*value } else { old });
+    fields.collect::<Vec<_>>().join("\t")
 }
 
 fn line(result: &TaskResult, provider: &str, interruptions: usize) -> String {
@@ -76,7 +85,8 @@ fn line(result: &TaskResult, provider: &str, interruptions: usize) -> String {
         Some(_) if result.interrupted => "Interrupted".to_owned(),
         Some(failure) => failure.exit_code.map_or_else(|| failure.cause.to_string(), |code| code.to_string()),
     };
-    let value = field(value);
+    let mut redaction = Redaction::default();
+    let value = field(&redaction.text(value));
     let start = i64::try_from(started_at.0)
         .ok()
         .and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok())
@@ -84,7 +94,7 @@ fn line(result: &TaskResult, provider: &str, interruptions: usize) -> String {
     let provider = field(provider);
     let seconds = format!("{}.{:03}", duration_ms / 1000, duration_ms % 1000);
     let memory = result.peak_memory.map(|bytes| bytes.to_string()).unwrap_or_default();
-    let notes = field(&result.notes.join("; "));
+    let notes = field(&redaction.text(&result.notes.join("; ")));
     format!("{task}\t{value}\t{exit}\t{provider}\t{start:.0}\t{seconds}\t{memory}\t{interruptions}\t{notes}")
 }
 

@@ -8,9 +8,12 @@ use std::{
     process::{Command, Stdio},
 };
 
-use daemon::api::schema::{ApiError, InputVersion, JobOrigin, JobRecord, RecordBody, RecordedMount};
+use daemon::{
+    api::schema::{ApiError, InputVersion, JobOrigin, JobRecord, RecordBody, RecordedMount},
+    layout::{self, value_digest},
+};
 use kernel::{IntentId, Key};
-use orchestrator::intent::{Component, Image, Intent};
+use orchestrator::intent::Intent;
 
 use crate::{
     Client, Reporter,
@@ -23,22 +26,27 @@ use crate::{
 const DIRTY: &str = "-dirty";
 
 /// Returns the start of a new job's description.
-pub fn new_origin(program: String, each: Vec<String>, variables: BTreeSet<String>) -> JobOrigin {
-    JobOrigin { program, each, variables, salt: new_salt(), ..JobOrigin::default() }
+pub fn new_origin(program: String, each: Vec<String>, variables: BTreeMap<String, String>) -> JobOrigin {
+    with_variables(JobOrigin { program, each, salt: new_salt(), ..JobOrigin::default() }, variables)
+}
+
+/// Completes a description with the names of these variables, and the digests of their values.
+pub(super) fn with_variables(mut origin: JobOrigin, variables: BTreeMap<String, String>) -> JobOrigin {
+    for (name, value) in variables {
+        // With the name, equal values of two variables have different digests.
+        origin.variable_digests.insert(name.clone(), value_digest(&format!("{name}={value}"), &origin.salt));
+        origin.variables.insert(name);
+    }
+    origin
 }
 
 pub fn new_salt() -> String {
     Key(rand::random()).to_string()
 }
 
-/// Returns the names of a job's variables, before its packages have added theirs.
-pub fn variables(job: &Intent) -> BTreeSet<String> {
-    let Some((Component { workload, .. }, _)) = job.job() else { return BTreeSet::new() };
-    let mut names: BTreeSet<_> = workload.env.keys().cloned().collect();
-    if let Image::Pod(pod) = &workload.image {
-        names.extend(pod.containers.iter().flat_map(|container| &container.env).map(|variable| variable.name.clone()));
-    }
-    names
+/// Returns a job's variables, before its packages have added theirs.
+pub fn variables(job: &Intent) -> BTreeMap<String, String> {
+    job.job().map(|(component, _)| layout::variables(&component.workload)).unwrap_or_default()
 }
 
 /// Describes the files of a mount.
@@ -138,6 +146,11 @@ pub fn origin_differences(recorded: &JobOrigin, now: &JobOrigin) -> Vec<String> 
     }
     for name in now.variables.difference(&recorded.variables) {
         lines.push(format!("the variable {name} is new"));
+    }
+    for (name, then, now) in pairs(&recorded.variable_digests, &now.variable_digests) {
+        if then.is_some() {
+            lines.push(format!("the variable {name} {}", change(then, now)));
+        }
     }
     lines
 }

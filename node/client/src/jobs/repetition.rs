@@ -1,7 +1,7 @@
 //! Reads a record as a job to run again. Anybody may have written it, so it only gets to name paths in the user's project.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Component, Path},
 };
@@ -10,7 +10,7 @@ use anyhow::{Context as _, bail, ensure};
 use daemon::{
     api::schema::{InputVersion, JobOrigin, JobRecord, TaskRuns},
     data_dir::home,
-    layout::{Destinations, HIDDEN_LOGIN, recorded_values},
+    layout::{Destinations, UNNAMED_LOGIN, hidden_names, recorded_values, restore, value_digest},
 };
 use orchestrator::{
     intent::{Intent, LocalBuild, MAX_SLOTS, Out, OutKind, PACKAGES_FOLDER, Worker},
@@ -21,7 +21,7 @@ use serde_json::json;
 use worker::values::Values;
 
 use super::{Selection, claim::RERUNS, input::Sources, record};
-use crate::packing::listing::Listing;
+use crate::{packing::listing::Listing, text::listed};
 
 /// A recorded job, or one of its tasks.
 pub struct Repetition {
@@ -31,6 +31,15 @@ pub struct Repetition {
     task: Option<u32>,
     /// What made the results of the tasks to run.
     runs: Vec<TaskRuns>,
+    /// The hidden values that the user has supplied, and that aren't the recorded ones.
+    changed_secrets: Vec<String>,
+}
+
+/// A value that a record lacks, and that the user must supply.
+pub struct Missing {
+    pub name: String,
+    /// The word that has its marker, such as a URL. `None` for a variable.
+    pub place: Option<String>,
 }
 
 /// How a job can get the recorded image.
@@ -95,14 +104,81 @@ impl Repetition {
             bail!("the record doesn't say where the job's files came from: start it again as you did the first time");
         };
         ensure!(
-            !record.spec.to_string().contains(HIDDEN_LOGIN),
-            "the record hides a login as {HIDDEN_LOGIN}: put it back in a copy of the record, and pass that file"
+            !record.spec.to_string().contains(UNNAMED_LOGIN),
+            "the record hides a login as {UNNAMED_LOGIN}: put it back in a copy of the record, and pass that file"
         );
         let mut runs = record.status.runs.clone();
         if let Some(task) = task {
             runs.retain(|run| format!("/{}", run.tasks).parse::<Selection>().is_ok_and(|tasks| tasks.has(task)));
         }
-        Ok(Self { record, origin, task, runs })
+        Ok(Self { record, origin, task, runs, changed_secrets: Vec::new() })
+    }
+
+    /// Returns the variables and the hidden values that the tasks to run need, and that aren't `given`.
+    pub fn missing(&self, given: &BTreeMap<String, String>) -> Vec<Missing> {
+        let variables = self.origin.variables.iter().map(|name| Missing { name: name.clone(), place: None });
+        let secrets = self.secrets().into_iter().map(|(name, place)| Missing { name, place: Some(place) });
+        variables.chain(secrets).filter(|missing| !given.contains_key(&missing.name)).collect()
+    }
+
+    /// Puts the hidden values back, and returns the rest of the `given` ones, which are variables. The user must name each one,
+    /// since a record could otherwise ask for any secret in her shell.
+    pub fn supply(&mut self, mut given: BTreeMap<String, String>) -> anyhow::Result<BTreeMap<String, String>> {
+        let (secrets, variables): (Vec<_>, Vec<_>) =
+            self.missing(&given).into_iter().partition(|missing| missing.place.is_some());
+        let mut lacks = Vec::new();
+        for (kind, missing) in [("variables", variables), ("hidden values", secrets)] {
+            let names: Vec<_> = missing.into_iter().map(|missing| missing.name).collect();
+            if !names.is_empty() {
+                lacks.push(format!("{kind} {}", listed(&names)));
+            }
+        }
+        ensure!(
+            lacks.is_empty(),
+            "the record lacks the job's {}: pass each with -e NAME to take it from your shell, with -e NAME=VALUE, or in \
+             an --env-file",
+            lacks.join(", and its ")
+        );
+
+        let needed = self.secrets();
+        let status = &self.record.status;
+        for (name, value) in given.iter().filter(|(name, _)| needed.contains_key(*name)) {
+            if status.hidden.get(name).is_some_and(|digest| *digest != value_digest(value, &status.id.to_string())) {
+                self.changed_secrets.push(name.clone());
+            }
+        }
+        restore(&mut self.record, &given);
+        if let Some(origin) = &self.record.status.origin {
+            self.origin.each.clone_from(&origin.each);
+        }
+        let is_secret = |name: &String| needed.contains_key(name) || self.record.status.hidden.contains_key(name);
+        given.retain(|name, _| self.origin.variables.contains(name) || !is_secret(name));
+        Ok(given)
+    }
+
+    /// Returns the name of each hidden value that the tasks to run need, with the first word that has it.
+    fn secrets(&self) -> BTreeMap<String, String> {
+        let workload = &self.record.spec["workloads"][0];
+        let words = ["command", "args"].into_iter().filter_map(|field| workload[field].as_array()).flatten();
+        let mut texts: Vec<_> = words.chain([&workload["setup"]]).filter_map(|word| word.as_str()).collect();
+        let values = recorded_values(&self.record.status);
+        match self.task.or(self.record.status.task) {
+            Some(task) => texts.extend(values.of(task).into_iter().map(|(_, value)| value)),
+            None => texts.extend(values.lists.iter().flat_map(|list| &list.values).map(String::as_str)),
+        }
+        let mut secrets = BTreeMap::new();
+        for word in texts.into_iter().flat_map(str::split_whitespace) {
+            for name in hidden_names(word) {
+                secrets.entry(name.to_owned()).or_insert_with(|| word.to_owned());
+            }
+        }
+        secrets
+    }
+
+    /// Returns the start of the new job's description. It has the recorded salt, so that its digests can be compared.
+    pub fn new_origin(&self, program: String, variables: BTreeMap<String, String>) -> JobOrigin {
+        let JobOrigin { each, salt, here, .. } = self.origin.clone();
+        record::with_variables(JobOrigin { program, each, salt, here, ..JobOrigin::default() }, variables)
     }
 
     /// Returns the job under a new name, without its mounts.
@@ -227,6 +303,7 @@ impl Repetition {
     /// Returns a sentence about each difference between the record and what a new job would get.
     pub fn differences(&self, origin: &JobOrigin, input: &InputVersion) -> Vec<String> {
         let mut lines = record::origin_differences(&self.origin, origin);
+        lines.extend(self.changed_secrets.iter().map(|name| format!("the hidden value {name} has changed")));
         let inputs = self.inputs();
         for recorded in &inputs {
             let tasks: Vec<_> =

@@ -9,9 +9,10 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use client::routes::{self, ApiPath};
-use daemon::{api::schema::Intent, clock};
+use daemon::{api::schema::Intent, clock, layout::Redaction};
 use flate2::{Compression, write::GzEncoder};
 use futures::future::join_all;
+use serde_json::Value;
 
 use super::doctor;
 use crate::{
@@ -58,6 +59,10 @@ pub(crate) async fn debug(global: &Global, args: &DebugArgs) -> anyhow::Result<(
     if !missing.is_empty() {
         entries.push(("missing.txt".to_owned(), missing.join("\n").into_bytes()));
     }
+    let mut redaction = Redaction::default();
+    for (_, bytes) in &mut entries {
+        *bytes = without_secrets(bytes, &mut redaction).into_bytes();
+    }
     if args.anonymous {
         entries = anonymous::without_names(entries, &global.data_dir().path().display().to_string());
     }
@@ -83,6 +88,25 @@ pub(crate) async fn debug(global: &Global, args: &DebugArgs) -> anyhow::Result<(
         .try_for_each(|(name, bytes)| terminal::print_line(&format!("{DIM}{:>8} {name}{DIM:#}", bytes.len())))?;
     missing.iter().for_each(|text| terminal::eprint_line(&format!("tombolo: missing {text}")));
     Ok(())
+}
+
+/// Hides the secrets in a file. Messages, logs and settings may quote a command or a URL.
+fn without_secrets(file: &[u8], redaction: &mut Redaction) -> String {
+    let Ok(mut value) = serde_json::from_slice::<Value>(file) else {
+        let lines: Vec<_> = String::from_utf8_lossy(file).split('\n').map(|line| redaction.text(line)).collect();
+        return lines.join("\n");
+    };
+    redact_texts(&mut value, redaction);
+    format!("{value:#}")
+}
+
+fn redact_texts(value: &mut Value, redaction: &mut Redaction) {
+    match value {
+        Value::String(text) => *text = redaction.text(text),
+        Value::Array(items) => items.iter_mut().for_each(|item| redact_texts(item, redaction)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| redact_texts(field, redaction)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
 }
 
 fn about() -> Entry {
@@ -167,4 +191,22 @@ fn tables() -> [(&'static str, ApiPath); 18] {
         ("federations", routes::federations().into()),
         ("library", routes::library().into()),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tables_and_logs_lose_their_secrets() {
+        let mut redaction = Redaction::default();
+        let table = br#"[{"reason": "cannot run \"PGPASSWORD=a b\"", "count": 1}]"#;
+        let table: Value = serde_json::from_str(&without_secrets(table, &mut redaction)).unwrap();
+        assert_eq!(
+            table,
+            serde_json::json!([{ "reason": "cannot run \"PGPASSWORD=<hidden:PGPASSWORD>\"", "count": 1 }])
+        );
+        let log = without_secrets(b"WARN url=https://ana:tulip@host/a\nINFO ready\n", &mut redaction);
+        assert_eq!(log, "WARN url=https://<hidden:LOGIN>@host/a\nINFO ready\n");
+    }
 }

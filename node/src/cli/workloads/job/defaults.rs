@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use daemon::api::schema::Intent;
+use daemon::{
+    api::schema::Intent,
+    layout::{Redaction, hidden_names},
+};
 
 /// The most characters of a name before its number.
 const MAX_STEM: usize = 32;
@@ -81,8 +84,25 @@ pub(super) fn image(command: &[String]) -> &'static str {
     }
 }
 
+/// Returns the words of a command that may name its job, which others see: no secrets, assignments or URLs.
+fn public_words(command: &[String]) -> Vec<String> {
+    let mut redaction = Redaction::default();
+    let mut words = match command {
+        [script] => {
+            let script = redaction.text(script);
+            shell_words::split(&script).unwrap_or_else(|_| script.split_whitespace().map(str::to_owned).collect())
+        }
+        _ => redaction.command(command),
+    };
+    words.retain(|word| !word.contains('=') && !word.contains("://") && hidden_names(word).next().is_none());
+    let is_prefix =
+        |word: &str| word.starts_with('-') || matches!(word, "env" | "/usr/bin/env" | "export" | "&&" | ";");
+    words.into_iter().skip_while(|word| is_prefix(word)).collect()
+}
+
 /// Returns the name of the script or the program, with a higher number than any of these intents has.
 pub(super) fn name(command: &[String], others: &[Intent]) -> String {
+    let command = &public_words(command);
     let program = words(command).take(3).find(|word| is_script(word)).or_else(|| words(command).next());
     let stem = program.and_then(Path::file_stem).unwrap_or_default().to_string_lossy().to_lowercase();
     let stem: String = stem.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(MAX_STEM).collect();
@@ -105,6 +125,21 @@ mod tests {
         ] {
             let command = [command.to_owned()];
             assert_eq!((&*name(&command, &[]), image(&command)), expected);
+        }
+    }
+
+    #[test]
+    fn name_has_no_value_from_the_command() {
+        for (command, expected) in [
+            (&["PGPASSWORD=tulip psql"][..], "psql-1"),
+            (&["export A='rose tulip' && python train.py"], "train-1"),
+            (&["env", "-i", "A=rose tulip.sh", "psql"], "psql-1"),
+            (&["curl https://ana:tulip@example.pl"], "curl-1"),
+            (&["login", "--token", "tulip.sh"], "login-1"),
+            (&["A=tulip"], "job-1"),
+        ] {
+            let command: Vec<_> = command.iter().map(ToString::to_string).collect();
+            assert_eq!(name(&command, &[]), expected);
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
+    io::{self, IsTerminal as _},
     path::{Path, PathBuf},
 };
 
@@ -18,7 +19,7 @@ use client::{
         input::Sources,
         packing::Input,
         record,
-        repetition::{self, RecordedImage, Repetition, check_in_project},
+        repetition::{self, Missing, RecordedImage, Repetition, check_in_project},
     },
     local_images::Replaces,
     packages::Packages,
@@ -57,16 +58,17 @@ use crate::{
         process::background,
         workloads::options::{LocalImageArgs, LoginArgs, Variables, constraints, parse_place},
     },
-    terminal::Console,
+    terminal::{self, Console},
 };
 
 #[derive(Debug, Args)]
 #[command(mut_arg("in", |arg| arg.help("Take the input from here, instead of from the recorded paths; the syntax is that of `job run --in`")))]
+#[command(mut_arg("env", |arg| arg.help("A variable of the job, or a value that the record hides as <hidden:NAME>; if you omit the value, it is taken from your shell")))]
 pub(crate) struct RerunArgs {
     /// A job's name, or a file such as results/record.yaml. To run only one task, add its number, as in render-1/17
     #[arg(value_name = "NAME|FILE[/TASK]")]
     record: String,
-    /// Run even if files, packages, the commit or the image differ from the record
+    /// Run even if files, packages, variables, the commit or the image differ from the record
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -111,6 +113,8 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
         None => record::find(&own, named).await?,
     };
     let mut earlier = Repetition::new(recorded, task)?;
+    let given = args.given_values(&earlier)?;
+    let variables = earlier.supply(given)?;
     let name = match &args.name {
         Some(name) => name.clone(),
         None => {
@@ -127,17 +131,13 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     let outs = intent.worker().map(|worker| worker.out.clone()).unwrap_or_default();
     let values = earlier.values_for(&mut intent)?;
     let is_sweep = values.only.is_some() || intent.job().is_some_and(|(_, tasks)| tasks.count > 1);
-    let variables = args.variables(&earlier.origin)?;
     let sources =
         if args.sources.paths.is_empty() { earlier.sources(args.sources.follow_links)? } else { args.sources.parsed() };
     let mount_args = args.mounts(&earlier)?;
     let mut mounts = with_decisions(&Console, |undecided| Mounts::list(&mount_args, sources.follow_links, undecided))?;
     let written = args.image.as_ref().unwrap_or(&earlier.origin.program);
-    let mut origin = JobOrigin {
-        salt: earlier.origin.salt.clone(),
-        here: args.here || earlier.origin.here,
-        ..record::new_origin(written.clone(), earlier.origin.each.clone(), variables.keys().cloned().collect())
-    };
+    let mut origin = earlier.new_origin(written.clone(), variables.clone());
+    origin.here |= args.here;
     mounts.add_to(workload(&mut intent)?)?;
     add_variables(workload(&mut intent)?, variables);
     run::check(&intent)?;
@@ -175,8 +175,8 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
     if differences.is_empty() {
         note(&name, "the files, packages and commit are as recorded");
     }
-    if !earlier.origin.variables.is_empty() {
-        note(&name, "the values of variables can't be compared, because a record doesn't have them");
+    if earlier.origin.variable_digests.len() < earlier.origin.variables.len() {
+        note(&name, "the values of variables can't be compared, because this record has no digests of them");
     }
     for out in intent.worker().iter().flat_map(|worker| &worker.out).filter(|out| !outs.contains(out)) {
         note(&name, &format!("{} will be written to {}", out.path.cell(), out.shared.cell()));
@@ -218,18 +218,25 @@ impl RerunArgs {
         Ok((intent, component))
     }
 
-    /// Returns the variables. The user must name each one, since a record could otherwise ask for any secret in her shell.
-    fn variables(&self, recorded: &JobOrigin) -> anyhow::Result<BTreeMap<String, String>> {
-        let variables = self.variables.read()?;
-        let missing: Vec<_> =
-            recorded.variables.iter().filter(|name| !variables.contains_key(*name)).cloned().collect();
-        ensure!(
-            missing.is_empty(),
-            "the record has no values for the job's variables {}: pass each with -e NAME to take it from your shell, with \
-             -e NAME=VALUE, or in an --env-file",
-            listed(&missing)
-        );
-        Ok(variables)
+    /// Returns the values of `-e` and `--env-file`. At a terminal, it asks for the others that the record lacks.
+    fn given_values(&self, earlier: &Repetition) -> anyhow::Result<BTreeMap<String, String>> {
+        let mut given = self.variables.read()?;
+        if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+            return Ok(given);
+        }
+        for Missing { name, place } in earlier.missing(&given) {
+            let question = match place {
+                Some(place) => format!("Enter the value for {}:", place.cell()),
+                None => format!("Enter the value of the variable {}:", name.cell()),
+            };
+            let answer = terminal::ask_secret(&question)?;
+            // Without an answer, the error says how else to pass it.
+            if answer.is_empty() {
+                break;
+            }
+            given.insert(name, answer);
+        }
+        Ok(given)
     }
 
     fn mounts(&self, earlier: &Repetition) -> anyhow::Result<Vec<MountArg>> {
