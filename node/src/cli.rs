@@ -525,6 +525,7 @@ fn command_name(arguments: &[OsString]) -> Option<String> {
 
 async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     let Cli { global, command } = cli;
+    job::migrate_origins();
     match command {
         Command::Demo(args) => crate::demo::run(&args, global.json(), global.is_verbose()).await,
         Command::Lend(args) => lend::lend(&global, *args).await,

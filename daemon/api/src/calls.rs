@@ -203,6 +203,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Operate, "/v1/intents/{id}/download", tasks::download, "Downloads the files that `job fetch` writes, as one tar archive")
         .get(Operate, "/v1/intents/{id}/scattered", jobs::scattered, "The input paths of a job that uses `--scatter`; \
              each file or folder is sent only to the tasks whose `--each` value is its path")
+        .get(Operate, "/v1/intents/{id}/shell", jobs::shell_options, "The variables, program and setup command of a shell")
         .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Lists a job's checkpoints, and any missing or damaged results")
         .get(Operate, "/v1/intents/{id}/checkpoints/{task}", jobs::checkpoint, "A task's latest checkpoint, as tar")
         .get(

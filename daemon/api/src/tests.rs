@@ -38,7 +38,7 @@ const READ: &str = "
 const OPERATE: &str = "
     GET    /v1/reachability /v1/doctor
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs
-    GET    /v1/intents/{id}/record /v1/records/{name}
+    GET    /v1/intents/{id}/record /v1/records/{name} /v1/intents/{id}/shell
     PUT    /v1/intents/{id} /v1/intents/{id}/record
     DELETE /v1/intents/{id} /v1/intents/{id}/data
     GET    /v1/intents/{id}/logs /v1/intents/{id}/exec /v1/intents/{id}/files /v1/intents/{id}/output

@@ -206,6 +206,17 @@ pub struct ScatteredInput {
     pub paths: Vec<String>,
 }
 
+/// The options of a shell that may hold secrets. Its client doesn't store them, and needs them to restart it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ShellOptions {
+    /// The values of its variables, by their names.
+    pub variables: std::collections::BTreeMap<String, String>,
+    /// The command of its container, which ends with the user's program.
+    pub command: Vec<String>,
+    /// Its `--setup`.
+    pub setup: Option<String>,
+}
+
 /// The state of a job's results and checkpoints on this node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct StoredResults {

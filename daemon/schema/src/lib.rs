@@ -126,7 +126,7 @@ pub use intents::{
 };
 pub use jobs::{
     Checkpoint, FailedTask, Failure, FetchedBody, InputBody, JobInput, Position, ResultArchive, Results, RetryBody,
-    RunningTask, ScatteredInput, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
+    RunningTask, ScatteredInput, ShellOptions, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
 };
 pub use lab::{LAB_PREFIX, Lab};
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};

@@ -80,6 +80,7 @@ routes! {
     results_fetched(id) -> Route<(), FetchedBody> = "/v1/intents/{ID}/fetched";
     record(id) -> Route<JobRecord, RecordBody> = "/v1/intents/{ID}/record";
     stored_record(name) -> Route<JobRecord> = "/v1/records/{NAME}";
+    shell_options(id) -> Route<ShellOptions> = "/v1/intents/{ID}/shell";
     stop_job(id) -> Route = "/v1/intents/{ID}/stop";
     retry_job(id) -> Route<(), RetryBody> = "/v1/intents/{ID}/retry";
 

@@ -33,8 +33,8 @@ use crate::{
     answer::{Answer, MAX_WAIT},
     operation::{Input, Operation},
     schema::{
-        Checkpoint, FetchedBody, InputBody, JobInput, LibraryFile, Results, RetryBody, ScatteredInput, StoredResults,
-        Submitted, TaskOutput, TaskResult,
+        Checkpoint, FetchedBody, InputBody, JobInput, LibraryFile, Results, RetryBody, ScatteredInput, ShellOptions,
+        StoredResults, Submitted, TaskOutput, TaskResult,
     },
     tables::resolve,
 };
@@ -166,6 +166,17 @@ pub(crate) async fn stored(
         Some(Checkpoint { task, size: file.len(), saved_at: Time(millis.try_into().ok()?) })
     });
     Ok(axum::Json(StoredResults { missing, checkpoints: checkpoints.collect() }))
+}
+
+/// Only answers for a shell, in which the caller could see the same.
+pub(crate) async fn shell_options(state: State, Path(name): Path<String>) -> Answer<ShellOptions> {
+    let id = resolve::intent(&state, &name).await?;
+    let intent = state.0.agent.read(move |managers, _| managers.orchestrator.definition(&id).cloned()).await?;
+    let shell = intent.as_ref().filter(|intent| intent.is_shell()).and_then(|intent| intent.job());
+    let (component, tasks) = shell.ok_or_else(|| Problem::not_found(format!("there is no shell '{name}'")))?;
+    let setup = tasks.worker.as_ref().and_then(|worker| worker.setup.clone());
+    let variables = daemon_jobs::layout::variables(&component.workload);
+    Ok(axum::Json(ShellOptions { variables, command: component.command(), setup }))
 }
 
 pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<ScatteredInput> {

@@ -45,7 +45,7 @@ use crate::{
     exit::OwnError,
 };
 
-pub(crate) use self::shell::{ShellArgs, shell};
+pub(crate) use self::shell::{ShellArgs, migrate_origins, shell};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {

@@ -20,6 +20,7 @@ use kernel::{IntentId, Span};
 use serde_json::json;
 use worker::session::frames::Ending;
 
+pub(crate) use self::origin::migrate_origins;
 use self::{
     origin::{Origin, Typed},
     terminal::{Parting, Terminal},
@@ -174,9 +175,10 @@ fn check_options(global: &Global, id: IntentId, name: &str, args: &ShellArgs) ->
 async fn end_for_restart(global: &Global, job: &Intent, args: &ShellArgs) -> anyhow::Result<ShellArgs> {
     let (id, name) = (job.id, &job.name);
     let by_hand = "attach to it, exit, and start a new one";
-    let origin =
+    let mut origin =
         Origin::read(id).with_context(|| format!("this machine doesn't know the options of {name}: {by_hand}"))?;
     ensure!(origin.is_here(), "{name} was started in {}: run this command there", origin.folder.display());
+    origin.complete(&global.client()?.read(routes::shell_options(id)).await?, &args.typed)?;
     let successor = || origin.with(&args.typed, name, args.job.detach);
     let trial = successor()?;
     ensure!(
