@@ -17,7 +17,7 @@ use driver::{
     StartError,
     backend::Start,
     data::{DataOptions, PodOptions},
-    pod::{Place, PodSpec},
+    pod::{Place, PodSpec, Pull},
 };
 use futures::{
     FutureExt as _,
@@ -162,7 +162,14 @@ impl WorkloadExecutor {
                         let places = self.places.clone();
                         let agent = self.agent.clone();
                         let allocation = instance.allocation;
-                        self.start_with(instance, needed, async move |backends| {
+                        let shared_images = self.policy.shared_images.clone();
+                        self.start_with(instance.clone(), needed, async move |backends| {
+                            let is_for_somebody_else =
+                                agent.read(move |managers, _| pod::is_for_somebody_else(managers, &instance)).await;
+                            if is_for_somebody_else.map_err(|_| StartError::ShuttingDown)? {
+                                pod.pull = Pull::Always;
+                                pod.local_images = shared_images;
+                            }
                             if let Some(places) = places {
                                 places.check_isolation(abroad).await.map_err(StartError::Invalid)?;
                                 pod.place = Place { gpus: pod.place.gpus, ..places.of(allocation, &agent).await };

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tombolo::sandbox::{Node, Sandbox};
 
 use crate::{
-    containers::{SETTINGS, container_offer, create_image, leftovers},
+    containers::{SETTINGS, container_offer, create_image, docker, import, leftovers},
     support::{self, FAST, Pair, ask_until, fetch, offer, page, rows, running, text},
 };
 
@@ -167,6 +167,33 @@ async fn a_members_limit_covers_all_workloads_on_its_own_machine() {
     assert_eq!(laptop.json(&["user", "list"]).await.unwrap()[0]["intents"], 2);
     laptop.expect(&["delete", &first]).await.unwrap();
     running(&laptop, &second).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn laptop_runs_its_local_images_only_for_its_user_unless_it_shares_them() {
+    if !create_image() {
+        return;
+    }
+    // Nothing listens at this registry, so only the machine's copies can run.
+    let [private, shared] = ["127.0.0.1:1/private:1", "127.0.0.1:1/shared:1"];
+    import(private, "thesis");
+    import(shared, "tools");
+    let sandbox = support::sandbox();
+    let lab = sandbox.create_domain_as("lab", "test", "supernode", "").await.unwrap();
+    let offer = container_offer("2", 4).replace("architecture", "storage = \"1Gi\", architecture");
+    let settings = format!("{SETTINGS}[runtime]\nshared-images = [\"{shared}\"]\n{offer}");
+    let laptop = laptop_of_ana(&sandbox, &lab, &settings).await;
+    let ana = User::new(&lab, "ana").await;
+    let cem = User::new(&lab, "cem").await;
+    let options = "job run --rm --no-local-images --memory 128Mi --disk 64Mi --image";
+    let read = |image| options.split(' ').chain([image, "cat", "/www/index.html"]).collect::<Vec<_>>();
+
+    assert_eq!(ana.run(&read(private)).await.unwrap(), "thesis");
+    assert_eq!(cem.run(&read(shared)).await.unwrap(), "tools");
+    let refusal = cem.run(&read(private)).await.unwrap_err();
+    assert!(refusal.contains(private), "{refusal}");
+    ask_until(|| async { leftovers(laptop.id()).is_empty().then_some(()) }).await;
+    docker(&["rmi", private, shared]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use agent::Managers;
 use driver::{
     data::PodOptions,
     image::{is_same_image, registry_of},
@@ -29,7 +30,7 @@ pub struct Policy {
     pub scratch: bool,
     /// Registries from which this node gets container images of other domains.
     pub registries: Vec<String>,
-    /// Images of this machine that other domains may run, too.
+    /// Images of this machine that other domains and the colleagues of its user may run, too.
     pub shared_images: Vec<String>,
     /// The OCI runtime for containers of other domains; `None` for the engine's default.
     pub oci_runtime: Option<String>,
@@ -142,6 +143,14 @@ pub(crate) fn pod(
         place: Place { gpus, ..Place::default() },
         options: PodOptions::default(),
     })
+}
+
+/// Returns whether this node belongs to one user, and an instance isn't known to be that user's.
+pub(crate) fn is_for_somebody_else(managers: &Managers, instance: &Instance) -> bool {
+    let Some(owner) = managers.federation.rosters().node_user() else { return false };
+    // Without a contract, the workload was submitted on this node.
+    let Some(contract) = managers.vfabric.provider().contract_of(instance) else { return false };
+    managers.contract.named_user(&contract) != Some(owner)
 }
 
 /// Returns whether an entry of `reach` is a name that a container can look up, or a pattern of names.

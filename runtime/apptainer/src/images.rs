@@ -15,7 +15,7 @@ use driver::{
     image::{Manifest, logins},
     library::{RegistryAccess, StoredImage, not_copied},
     lifecycle::Ended,
-    pod::PodSpec,
+    pod::{PodSpec, Pull},
 };
 use kernel::{Digest, Key};
 use parking_lot::Mutex;
@@ -92,7 +92,7 @@ impl Images {
         } else {
             let access = machine.library.registry_access(&spec.id).await;
             // Such an image must be current, and may be private, so only the slots of one job share it.
-            if spec.is_foreign || container.always_pull {
+            if spec.pull == Pull::Always || container.always_pull {
                 let job = access.submission.map_or_else(|| spec.id.clone(), |key| key.to_string());
                 scope = format!("{:?} {job}", access.borrower).into_bytes();
             }
@@ -172,7 +172,7 @@ async fn unpack(machine: &Machine, spec: &PodSpec, reference: &str, source: Sour
             config
         }
         Source::Registry(access) => {
-            if spec.is_foreign {
+            if spec.pull == Pull::Always {
                 hide_own_logins(&machine.program, &mut command, &work).await?;
             }
             add_login(&mut command, reference, &access);
@@ -192,7 +192,7 @@ async fn hide_own_logins(program: &Program, command: &mut Command, work: &Path) 
     let has_option = program.command().args(["build", "--authfile=none", "--help"]).output().await?.status.success();
     if !has_option {
         return Err(io::Error::other(
-            "this provider needs Apptainer 1.4 or SingularityCE 4.1 to pull images for other domains: pull the \
+            "this provider needs Apptainer 1.4 or SingularityCE 4.1 to pull images for others: pull the \
              image yourself, and put `docker-daemon:` in front of its name",
         ));
     }

@@ -31,7 +31,7 @@ impl PodSpec {
             name,
             pod,
             bundle: _,
-            is_foreign: _,
+            is_foreign,
             pull,
             local_images,
             ports,
@@ -51,10 +51,12 @@ impl PodSpec {
             Restart::OnFailure => "on-failure",
             Restart::Always => "always",
         };
+        // Within the domain, these depend on the workload's user, and only matter when its images are chosen.
+        let images = if *is_foreign { json!([*pull == Pull::Always, local_images]) } else { json!([false, []]) };
         let mut fields = json!({
             "names": [id, name, node_name],
             "pod": pod,
-            "images": [*pull == Pull::Always, local_images],
+            "images": images,
             "ports": ports,
             "limits": [memory_bytes, cpu_millis, self.storage_bytes(), wall],
             "within": within,
@@ -148,6 +150,12 @@ mod tests {
     fn fields_have_the_digests_of_their_stored_form() {
         let [typed, stored] = samples_with_ulimits().map(|spec| [spec.digest(), spec.legacy_digest(&[])]);
         assert_eq!(typed, stored);
+    }
+
+    #[test]
+    fn pod_of_a_colleague_keeps_its_containers() {
+        let restricted = PodSpec { pull: Pull::Always, local_images: vec!["shared".to_owned()], ..web() };
+        assert_eq!(restricted.digest(), LABELS[1]);
     }
 
     #[test]
