@@ -36,6 +36,7 @@ keep-data = "{KEEP_DATA}s"
 [library]
 size = "128Mi"
 [runtime]
+lend-wasm = true
 shared-images = ["{IMAGE}"]
 [orchestrator]
 longest-retry = "5s"

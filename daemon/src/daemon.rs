@@ -22,6 +22,7 @@ use crate::{
     containers,
     machine::{self, Machine},
     node::RunningNode,
+    port_mapping,
 };
 
 /// How long a stopping daemon tries to save its listings: on a full disk, the agent may answer nothing.
@@ -55,12 +56,20 @@ impl Daemon {
         control: api::ProcessControl,
     ) -> BoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
+            let may_only_borrow = port_mapping::depends_on_ledger(&config);
+            if may_only_borrow {
+                config.transport.map_ports = false;
+            }
             let (platform, machine) = machine::open(data, &mut config, &repairs).await?;
             // With another port, a workload could get the former one, and with it the session of a dashboard that is still open.
             let listener = last_port::listen(config.api, &data.api_port()).await;
             let listener = listener.with_context(|| format!("cannot listen on {} for the local API", config.api))?;
             let starts = platform.run.number;
+            let transport = platform.transport.0.clone();
             let node = RunningNode::start(platform, &config).await?;
+            if may_only_borrow {
+                node.spawn(port_mapping::follow(transport, node.agent_handle.clone()));
+            }
             machine.borrowers.connect(node.agent_handle.clone());
             machine.metrics.connect(node.tunnels.clone());
             if let Some(provider) = node.cluster.clone() {

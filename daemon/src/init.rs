@@ -87,6 +87,8 @@ pub struct CreatedNode {
     pub temporary: Option<TemporaryMembership>,
     /// Whether the node that has invited it looks after its jobs.
     pub hands_over_jobs: bool,
+    /// Whether it asks the router to forward its ports.
+    pub maps_ports: bool,
 }
 
 /// The membership of a temporary node.
@@ -156,7 +158,17 @@ pub fn init<'a>(
         data.commit_key()?;
         let offered = config.offer.iter().map(|offer| offer.base).reduce(|sum, base| sum.saturating_add(&base));
         let hands_over_jobs = config.lab.hand_over_jobs == Some(true);
-        Ok(CreatedNode { id: signer.id(), domain: name, founded, has_usual_port, offered, temporary, hands_over_jobs })
+        let maps_ports = config.transport.map_ports;
+        Ok(CreatedNode {
+            id: signer.id(),
+            domain: name,
+            founded,
+            has_usual_port,
+            offered,
+            temporary,
+            hands_over_jobs,
+            maps_ports,
+        })
     })
 }
 
@@ -209,7 +221,8 @@ fn begin(
     // Not defaults: an upgrade must neither take a port nor open one to the internet.
     config.transport.port_443 = config.role == Role::Supernode && listening::is_https_free();
     config.runtime.sudo = true;
-    config.transport.map_ports = config.role == Role::Supernode || matches!(domain, Domain::Found(_));
+    let is_chosen_supernode = config.role == Role::Supernode && !role_is_default;
+    config.transport.map_ports = is_chosen_supernode || offer && matches!(domain, Domain::Found(_));
     let Programs { runtimes, containers, gpus } = programs;
     config.runtime.containers = containers;
     // A cluster's operators decide what its pods may reach, so only a single machine starts out as open as Docker is.

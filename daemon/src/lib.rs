@@ -12,6 +12,7 @@
 //! | `executors.rs` | hands each output to its executor |
 //! | `workloads.rs`, `borrowers.rs` | pass workloads to their driver, and name their borrowers |
 //! | `outside_use.rs` | reports what the owner's other programs use |
+//! | `port_mapping.rs` | keeps a node that only borrows from asking its router for a port |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
 //! | `old_files.rs` | imports the files in which earlier versions kept the state of contracts |
@@ -50,6 +51,7 @@ mod machine;
 pub mod node;
 pub mod old_files;
 mod outside_use;
+mod port_mapping;
 pub mod recreate;
 pub mod shutdown;
 mod storage;

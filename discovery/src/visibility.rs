@@ -339,6 +339,7 @@ impl ViewerFilter<'_> {
                 }
                 lending::show_abroad(&mut changed, &reach);
                 manager_messages::hosts::show_abroad(&mut changed);
+                manager_messages::Ability::show_abroad(&mut changed);
 
                 // Hide which node, or which further partner, the offer really belongs to.
                 changed.owner = changed.provider.node;

@@ -469,3 +469,17 @@ fn a_second_invitation_does_not_undo_a_suspension() {
         assert!(net.views(n)[0].starts_with("beta Suspended"), "{:?}", net.views(n));
     }
 }
+
+#[test]
+fn a_domain_has_more_than_partners_while_it_has_or_expects_a_member() {
+    let has_only_partners = |net: &Net| net.nodes[&1].manager.has_only_partners(net.now);
+    assert!(!has_only_partners(&Net::two()));
+    let mut net = Net::partners();
+    assert!(has_only_partners(&net));
+    net.invite(1, Role::Node, Span::secs(5)).unwrap();
+    assert!(!has_only_partners(&net));
+    net.advance(Span::secs(6));
+    assert!(has_only_partners(&net));
+    net.join(2, 1, Role::Node, Config::default());
+    assert!(!has_only_partners(&net));
+}

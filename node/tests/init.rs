@@ -74,3 +74,19 @@ async fn a_first_node_that_has_become_a_supernode_still_starts_as_a_node() {
     let status = node.expect(&["status", "--json"]).await.unwrap();
     assert!(status.contains(r#""role": "supernode""#), "{status}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_asks_the_router_only_for_a_node_that_others_need_and_says_so() {
+    let sandbox = support::sandbox();
+    for (name, options, maps_ports) in [
+        ("borrower", &["--no-offer"][..], false),
+        ("provider", &[], true),
+        ("server", &["--no-offer", "--role", "supernode"], true),
+    ] {
+        let node = sandbox.node(name);
+        let printed = node.expect(&[&["init", "--runtime", "wasm"], options].concat()).await.unwrap();
+        let config = fs::read_to_string(node.dir().join("config.toml")).unwrap();
+        assert_eq!(config.contains("\nmap-ports = true"), maps_ports, "{name}");
+        assert_eq!(printed.contains("UPnP"), maps_ports, "{printed}");
+    }
+}

@@ -1,5 +1,6 @@
 //! `lend` and `join` on machines without a node, and with one. Without Docker and a static busybox, the first test only says so.
 
+mod components;
 mod data;
 mod exposure;
 mod limits;
@@ -34,7 +35,14 @@ async fn until(condition: impl AsyncFn() -> bool) {
 struct Machine(Node);
 
 impl Machine {
+    /// Returns a machine without a container engine, so that its borrowers may run WebAssembly.
     fn new(sandbox: &Sandbox, name: &str) -> Self {
+        let mut node = sandbox.node(name);
+        node.use_engine(format!("unix://{}/no-engine", sandbox.path().display()));
+        Self(node)
+    }
+
+    fn with_engine(sandbox: &Sandbox, name: &str) -> Self {
         Self(sandbox.node(name))
     }
 
@@ -80,8 +88,8 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
         return;
     }
     let sandbox = support::sandbox();
-    let ben = Machine::new(&sandbox, "ben");
-    let mira = Machine::new(&sandbox, "mira");
+    let ben = Machine::with_engine(&sandbox, "ben");
+    let mira = Machine::with_engine(&sandbox, "mira");
     let (token, terms) = ben.first(&["lend", "--limit", "cpu=1,memory=256Mi"]).await;
     for part in
         ["cpu 1, memory 256", "free of charge", "docker.io", "borrower's library", "no host", "node stop", "--stop"]
@@ -195,7 +203,7 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_machine() {
     let sandbox = support::sandbox();
-    let ben = Machine::new(&sandbox, "ben");
+    let ben = Machine::with_engine(&sandbox, "ben");
     let mira = Machine::new(&sandbox, "mira");
     let (token, terms) = ben.first(&["lend", "--to", "mira", "--reach", "*"]).await;
     assert!(terms.contains("the whole web"), "{terms}");
@@ -280,7 +288,7 @@ async fn a_members_firm_loan_stays_firm_after_its_guests_have_left() {
     let sandbox = support::sandbox();
     let [head, member, mira] = ["head", "member", "mira"].map(|name| Machine::new(&sandbox, name));
     head.first(&["lend"]).await;
-    member.first(&["join", &head.run(&["domain", "invite"]).await]).await;
+    member.first(&["join", &head.run(&["domain", "invite"]).await, "--offer"]).await;
     let status = member.status().await;
     let id = text(&status, "id");
     refused(&head.0.command(&["lend", "--node", id, "--pause"]).await.unwrap(), 2, &["without --node"]);

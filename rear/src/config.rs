@@ -75,6 +75,9 @@ kernel::settings! {
         /// The state of the container engine at the start; `None` if the node doesn't use Docker or Podman.
         #[serde(skip)]
         pub engine: Option<EngineState>,
+        /// Whether the offers say that this node refuses the WebAssembly components of other domains.
+        #[serde(skip)]
+        pub refuses_foreign_components: bool,
         /// Whether data may become overdue; by default, only while the time for keeping it is the usual one.
         #[serde(skip)]
         pub overdue: Option<bool>,
@@ -119,6 +122,7 @@ impl Default for Config {
             offers: Vec::new(),
             gpus: None,
             engine: None,
+            refuses_foreign_components: false,
             overdue: None,
             restore: None,
             lending: Lending::default(),

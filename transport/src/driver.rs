@@ -377,6 +377,7 @@ impl Driver {
         self.router.postpone();
         loop {
             let may_move = self.may_move();
+            let maps_ports = self.swarm.behaviour().upnp.is_enabled();
             // The order is fixed, but no queue can starve the others: tokio's budget makes each one yield after a
             // while.
             tokio::select! {
@@ -390,7 +391,7 @@ impl Driver {
                 due = self.introductions.next_due() => self.handle_due(due),
                 peer = self.relays.next_due() => self.handle_member_due(peer),
                 _ = self.checks.tick(), if may_move => self.check_connections(),
-                () = &mut self.router.next_search, if shared.config.map_ports => self.search_router(),
+                () = &mut self.router.next_search, if maps_ports => self.search_router(),
                 Some(result) = self.query_results.1.recv() => self.handle_query_result(result),
                 () = shared.settings.changed() => self.apply_settings(),
                 command = self.commands.recv() => match command {
@@ -460,7 +461,7 @@ impl Driver {
     }
 
     fn apply_settings(&mut self) {
-        let Settings { addresses, probed, blocked, kept, trusted, memberships, pool_peers } =
+        let Settings { addresses, probed, blocked, kept, trusted, memberships, pool_peers, map_ports } =
             self.shared.settings.take();
         for ((peer, source), addresses) in addresses {
             let elsewhere = (source == Source::Recorded && probed.contains(&peer)).then(|| addresses.clone());
@@ -486,6 +487,9 @@ impl Driver {
         }
         if let Some(peers) = pool_peers {
             self.set_pool_peers(&peers);
+        }
+        if let Some(is_on) = map_ports {
+            self.set_port_mapping(is_on);
         }
         for (peer, trust) in trusted {
             if trust {

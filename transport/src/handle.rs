@@ -111,6 +111,7 @@ pub(crate) struct Settings {
     pub(crate) trusted: BTreeMap<NodeId, bool>,
     pub(crate) memberships: BTreeMap<NodeId, Option<Membership>>,
     pub(crate) pool_peers: Option<BTreeSet<NodeId>>,
+    pub(crate) map_ports: Option<bool>,
 }
 
 impl PendingSettings {
@@ -353,6 +354,11 @@ impl Handle {
             self.shared.pool.replace_peers(&peers);
             settings.pool_peers = Some(peers);
         });
+    }
+
+    /// Starts or stops asking the router to forward this node's ports. The router removes an existing mapping within an hour.
+    pub fn set_port_mapping(&self, is_on: bool) {
+        self.shared.settings.update(|settings| settings.map_ports = Some(is_on));
     }
 
     /// Returns the peers whose only connection passes a relay, each with that relay.

@@ -165,7 +165,7 @@ fn behaviour(config: &Config, key: &Keypair) -> io::Result<Behaviour> {
 
 /// Returns UPnP for the address in the router's network. The router would refuse others, such as Docker's, and libp2p would then
 /// forget the working mapping of the same port.
-fn port_mapping() -> Filtered<upnp::tokio::Behaviour> {
+pub(crate) fn port_mapping() -> Filtered<upnp::tokio::Behaviour> {
     Filtered::new(upnp::tokio::Behaviour::default(), |event| match event {
         FromSwarm::NewListenAddr(new) => listen::is_on_default_route(new.addr),
         // The same would happen when any other address ends. The router removes a mapping after an hour.

@@ -70,6 +70,9 @@ kernel::settings! {
         /// How long a provider may be silent: the lease of contracts.
         #[serde(skip)]
         pub lease: Span,
+        /// Whether to refuse the WebAssembly components of other domains.
+        #[serde(skip)]
+        pub refuses_foreign_components: bool,
     }
 }
 
@@ -89,6 +92,7 @@ impl Default for Config {
             followers_per_contract: 16,
             longest_wait: Span::secs(30),
             lease: Span::secs(60),
+            refuses_foreign_components: false,
         }
     }
 }

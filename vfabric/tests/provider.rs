@@ -42,6 +42,17 @@ fn a_stranger_without_a_contract_is_refused() {
 }
 
 #[test]
+fn component_of_another_domain_starts_only_where_the_owner_allows_it() {
+    for (abroad, refuses_foreign_components) in [(true, true), (true, false), (false, true)] {
+        let config = Config { refuses_foreign_components, ..config() };
+        let mut test = ManagerTest::provider_of(config, FoundContract { abroad, ..signed() });
+        let effects = test.effects_of_request(deploy_request(workload("web")));
+        let has_started = effects.iter().any(|effect| effect.starts_with("start web"));
+        assert_eq!(has_started, !(abroad && refuses_foreign_components), "{effects:?}");
+    }
+}
+
+#[test]
 fn repeated_requests_share_one_peering() {
     let mut test = ManagerTest::new();
     test.receives(peering_request(), &["look up in Served(1)"]);

@@ -14,7 +14,7 @@ use std::{
 };
 
 pub use federation::genesis::DEFAULT_DOMAIN;
-use kernel::{Quantity, Span};
+use kernel::{Quantity, Span, ip_of};
 use rear::offer::Offer;
 use rear_proto::membership::Role;
 use serde::{Deserialize, Serialize};
@@ -124,8 +124,9 @@ kernel::settings! {
         /// takes effect if the machine has a public IPv4 address, or if one of `external-addresses` uses port 443.
         /// `init` turns it on for supernodes if the port is free.
         pub port_443: bool,
-        /// Whether to ask the router, by UPnP, to forward this node's ports, which the whole internet can then reach. `init` sets
-        /// it for supernodes and for the first node of a domain.
+        /// Whether to ask the router, by UPnP, to forward this node's ports, which the whole internet can then reach. `init` and
+        /// `lend` set it on a domain's first node if that offers or lends something, and on a node that was given the role
+        /// "supernode". A node with `role-is-default` doesn't ask while it only borrows.
         pub map_ports: bool,
     }
 
@@ -343,15 +344,29 @@ impl Config {
         Ok(())
     }
 
+    /// Returns whether only this node's own domain may run WebAssembly components here. One that escaped its sandbox would have
+    /// the daemon's access to the container engine or the cluster.
+    fn refuses_foreign_components(&self) -> bool {
+        let has_containers = self.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
+        let uses_cluster = self.virtual_nodes.enabled || !self.virtual_nodes.fluidos.is_empty();
+        (has_containers || uses_cluster) && !self.runtime.lend_wasm
+    }
+
+    /// Returns whether this node listens on all IPv4 addresses, and announces them.
+    pub fn listens_for_other_machines(&self) -> bool {
+        self.announce && self.listen.iter().any(|address| ip_of(address) == Some(Ipv4Addr::UNSPECIFIED.into()))
+    }
+
     /// Returns the settings of the agent.
     pub fn agent(&self) -> agent::Config {
+        let refuses_foreign_components = self.refuses_foreign_components();
         agent::Config {
             orchestrator: self.orchestrator.clone(),
-            rear: rear::Config { offers: self.offer.clone(), ..self.rear.clone() },
+            rear: rear::Config { offers: self.offer.clone(), refuses_foreign_components, ..self.rear.clone() },
             discovery: self.discovery.clone(),
             contract: self.contract.clone(),
             network: self.network.clone(),
-            vfabric: self.vfabric.clone(),
+            vfabric: vfabric::Config { refuses_foreign_components, ..self.vfabric.clone() },
             federation: self.federation.clone(),
         }
     }

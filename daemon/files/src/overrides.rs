@@ -24,6 +24,7 @@ pub enum Setting {
     Registries(Vec<String>),
     DataSets(Vec<String>),
     ExternalAddresses(Vec<String>),
+    LendWasm(bool),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -48,6 +49,7 @@ impl Setting {
             Self::Registries(_) => "registries",
             Self::DataSets(_) => "data-sets",
             Self::ExternalAddresses(_) => "external-addresses",
+            Self::LendWasm(_) => "lend-wasm",
         }
     }
 
@@ -59,6 +61,7 @@ impl Setting {
                 with_setting(text, "runtime", self.name(), list.clone())
             }
             Self::ExternalAddresses(list) => with_setting(text, "", self.name(), list.clone()),
+            Self::LendWasm(is_on) => with_setting(text, "runtime", self.name(), *is_on),
         }
     }
 
@@ -73,6 +76,7 @@ impl Setting {
             Self::Registries(_) => Self::Registries(config.runtime.registries.clone()),
             Self::DataSets(_) => Self::DataSets(config.runtime.data_sets.clone()),
             Self::ExternalAddresses(_) => Self::ExternalAddresses(config.external_addresses.clone()),
+            Self::LendWasm(_) => Self::LendWasm(config.runtime.lend_wasm),
         })
     }
 
@@ -87,6 +91,7 @@ impl Setting {
             Self::Registries(hosts) => config.runtime.registries.clone_from(hosts),
             Self::DataSets(entries) => config.runtime.data_sets.clone_from(entries),
             Self::ExternalAddresses(addresses) => config.external_addresses.clone_from(addresses),
+            Self::LendWasm(is_on) => config.runtime.lend_wasm = *is_on,
         }
     }
 }

@@ -220,6 +220,15 @@ impl Manager {
         })
     }
 
+    /// Returns whether this node has partners, but no members, unused invitations for members, or pool of its own.
+    pub fn has_only_partners(&self, now: Time) -> bool {
+        let has_partners = self.partners(now).next().is_some();
+        let has_members = self.members().any(|member| !member.revoked);
+        let expects_members = self.issuer.tokens().iter().any(|(_, token)| token.used.is_none() && token.expires > now);
+        let has_founded_pool = self.pools().iter().any(|pool| pool.is_founder);
+        has_partners && !has_members && !expects_members && !has_founded_pool
+    }
+
     /// Returns the user in whose name a node may call this node's API.
     ///
     /// Only current members that this node has invited for a user have one. A temporary member has none, because its

@@ -75,7 +75,8 @@ pub(crate) struct InitArgs {
     #[arg(long)]
     no_offer: bool,
     /// The runtimes that this node uses and offers to others, separated by commas [default: wasm, and docker if this
-    /// user can use Docker or Podman, or else apptainer if that works]. If the node already exists, pass `docker` to enable containers on it
+    /// user can use Docker or Podman, or else apptainer if that works]. A node with containers runs WebAssembly only for
+    /// its own domain. If the node already exists, pass `docker` to enable containers on it
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     runtime: Vec<RuntimeArg>,
 }
@@ -139,6 +140,10 @@ pub(crate) enum RunOnly {
     /// Run the daemon
     Run(RunArgs),
 }
+
+/// What the setting `transport.map-ports` does, in words that follow "the router".
+pub(super) const PORT_MAPPING: &str = "is asked by UPnP to open this node's port to the internet; to prevent that, set \
+    `map-ports = false` in config.toml";
 
 /// File descriptors needed besides connections to other nodes: for the API, workloads and the disk.
 const OTHER_FILES: u64 = 1024;
@@ -243,6 +248,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         terminal::eprint_line(&format!("note: {}", handover::notice(global)));
     }
     if global.json() {
+        if created.maps_ports {
+            terminal::eprint_line(&format!("note: the router {PORT_MAPPING}"));
+        }
         let text = json!({
             "id": created.id.to_string(),
             "domain": { "name": created.domain.name, "key": created.domain.key.to_string() },
@@ -272,6 +280,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         terminal::print_line(&format!("offers  {amounts}; you can change these amounts in config.toml"))?;
     }
     print_gpus(&gpus, created.offered.is_some())?;
+    if created.maps_ports {
+        terminal::print_line(&format!("router  {PORT_MAPPING}"))?;
+    }
     match trial {
         _ if let Some(program) = &apptainer => {
             terminal::print_line(&format!("runs    jobs and shells, too, with {}", program.path().display()))?;

@@ -12,7 +12,7 @@ async fn provider_deletes_the_data_of_one_workload_or_of_one_borrower() {
         return;
     }
     let sandbox = support::sandbox();
-    let [ben, mira, carla] = ["ben", "mira", "carla"].map(|name| Machine::new(&sandbox, name));
+    let [ben, mira, carla] = ["ben", "mira", "carla"].map(|name| Machine::with_engine(&sandbox, name));
     let image = "tombolo-lent-data:1";
     import(image, "page");
     mira.first(&["join", &ben.first(&["lend", "--to", "mira"]).await.0]).await;

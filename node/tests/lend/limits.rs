@@ -53,9 +53,9 @@ async fn storage_limit_on_a_member_covers_images_and_files_and_deletes_nothing()
         return;
     }
     let sandbox = support::sandbox();
-    let [head, member, mira] = ["head", "member", "mira"].map(|name| Machine::new(&sandbox, name));
+    let [head, member, mira] = ["head", "member", "mira"].map(|name| Machine::with_engine(&sandbox, name));
     head.first(&["lend"]).await;
-    member.first(&["join", &head.run(&["domain", "invite"]).await]).await;
+    member.first(&["join", &head.run(&["domain", "invite"]).await, "--offer"]).await;
     refused(&member.0.command(&["lend", "--storage", "1Mi"]).await.unwrap(), 1, &["--storage 1Mi`"]);
     let id = text(&member.status().await, "id").to_owned();
     let lend = async |storage| head.run(&["lend", "--node", &id, "--to", "mira", "--storage", storage]).await;

@@ -93,7 +93,7 @@ async fn a_member_avoids_its_lab_by_the_name_in_the_pool_while_the_server_is_off
     let [_bio, chem, _laptop] = campus(&sandbox).await;
     let desktop = Machine::new(&sandbox, "desktop");
     let token = chem.run(&["domain", "invite"]).await;
-    desktop.run(&[&["join", &token][..], &LOOPBACK].concat()).await;
+    desktop.run(&[&["join", &token, "--offer"][..], &LOOPBACK].concat()).await;
     until(async || machines(&desktop).await.contains(&"bio available".to_owned())).await;
     chem.run(&["node", "stop"]).await;
     desktop.run(&["node", "stop"]).await;
@@ -137,4 +137,19 @@ async fn labs_remove_another_by_a_vote_and_leave_after_a_question() {
     until(async || bio.run(&["status"]).await.contains("chem left pool campus")).await;
     until(async || machines(&laptop).await == ["chem-srv available"]).await;
     assert!(laptop.run(&["status"]).await.contains("campus (left)"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_offers_a_member_only_with_the_option_and_may_add_it_later() {
+    let sandbox = support::sandbox();
+    let [lab, laptop] = ["lab", "laptop"].map(|name| Machine::new(&sandbox, name));
+    lab.first(&["lend"]).await;
+    let token = lab.run(&["domain", "invite", "--user", "ana"]).await;
+    let offers = async || support::rows(&laptop.0.json(&["flavours"]).await.unwrap()).len();
+
+    let (joined, _) = laptop.first(&["join", &token]).await;
+    assert!(joined.contains("repeat this command with --offer"), "{joined}");
+    assert_eq!(offers().await, 0);
+    laptop.run(&["join", &token, "--offer"]).await;
+    assert_eq!(offers().await, 1);
 }

@@ -43,7 +43,7 @@ async fn a_new_laptop_gets_the_limit_and_the_data_of_a_stolen_one() {
         return;
     }
     let sandbox = support::sandbox();
-    let [ben, stolen, new] = ["ben", "stolen", "new"].map(|name| Machine::new(&sandbox, name));
+    let [ben, stolen, new] = ["ben", "stolen", "new"].map(|name| Machine::with_engine(&sandbox, name));
     let image = "tombolo-lent-heir:1";
     import(image, "page");
     stolen.first(&["join", &ben.first(&["lend", "--to", "mira", "--cpu", "1"]).await.0]).await;

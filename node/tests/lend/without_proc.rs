@@ -28,9 +28,9 @@ fn without_proc(usual: &Sandbox) -> Option<Sandbox> {
 async fn borrower_joins_submits_runs_jobs_restarts_and_leaves() {
     let usual = support::sandbox();
     let Some(hidden) = without_proc(&usual).filter(|_| create_image()) else { return };
-    let ben = Machine::new(&usual, "ben");
-    let mira = Machine::new(&hidden, "mira");
-    let (token, _) = ben.first(&["lend"]).await;
+    let ben = Machine::with_engine(&usual, "ben");
+    let mira = Machine::with_engine(&hidden, "mira");
+    let (token, _) = ben.first(&["lend", "--wasm"]).await;
     mira.first(&["join", &token]).await;
     mira.serves(&["submit", "--wait", page(&usual, "web").to_str().unwrap()], "web", "").await;
 

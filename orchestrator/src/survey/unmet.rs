@@ -49,6 +49,11 @@ impl Unmet {
                 let remedy = format!("ask its operator to run `tombolo lend --reach '{host}'`");
                 return Some(Self::ability(format!("doesn't let workloads reach {host}"), remedy));
             }
+            _ if runtime(filter) == Some(Ability::Components.word()) && Ability::NoForeignComponents.is_in(offer) => {
+                let problem = "doesn't run the WebAssembly of other domains";
+                let remedy = "use a container image, or ask its operator to run `tombolo lend --wasm`";
+                return Some(Self::ability(problem.to_owned(), remedy.to_owned()));
+            }
             _ if let Some(word) = runtime(filter) => {
                 return Some(Self::ability(format!("can't {}", describe(word)), remedy(word, offer).to_owned()));
             }
@@ -101,7 +106,8 @@ pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
                 | Ability::NoVolumes
                 | Ability::NoRoot
                 | Ability::NoServers
-                | Ability::NoIsolation,
+                | Ability::NoIsolation
+                | Ability::NoForeignComponents,
             ) => false,
             // For a job with workers, the job's own survey names these details.
             Some(Ability::LibraryFiles) => !has_workers,
@@ -143,6 +149,7 @@ fn describe(word: &str) -> String {
         Some(Ability::NoRoot) => "copy initial files into the volumes of compose services",
         Some(Ability::NoServers) => "run containers other than jobs and shells",
         Some(Ability::NoIsolation) => "keep services within their networks",
+        Some(Ability::NoForeignComponents) => "run the WebAssembly of other domains",
         Some(Ability::Udp) => "forward UDP ports",
         Some(Ability::LibraryImages) => "pull images from your library",
         Some(Ability::LibraryFiles) => "fetch files from your library",

@@ -1,6 +1,7 @@
 //! What a provider can do. Offers and selectors carry each ability as a word among the runtimes.
 
 use rear_proto::{
+    Flavour, Kind,
     library::{self, Reference},
     pod::{COMPOSE, VolumeSource},
     selector::{Field, Filter, WordTest},
@@ -35,10 +36,12 @@ pub enum Ability {
     NoServers,
     /// It is a cluster that isn't known to enforce NetworkPolicies.
     NoIsolation,
+    /// It runs WebAssembly components only for its own domain.
+    NoForeignComponents,
 }
 
 impl Ability {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Containers,
         Self::Components,
         Self::LibraryImages,
@@ -52,6 +55,7 @@ impl Ability {
         Self::NoRoot,
         Self::NoServers,
         Self::NoIsolation,
+        Self::NoForeignComponents,
     ];
 
     /// What a machine with Apptainer can do, and what it lacks.
@@ -96,6 +100,7 @@ impl Ability {
             Self::NoRoot => "no-root",
             Self::NoServers => "no-servers",
             Self::NoIsolation => "no-isolation",
+            Self::NoForeignComponents => "no-foreign-wasm",
         }
     }
 
@@ -106,6 +111,19 @@ impl Ability {
 
     pub fn from_word(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|ability| ability.word() == word)
+    }
+
+    pub fn is_in(self, offer: &Flavour) -> bool {
+        matches!(&offer.kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|word| word == self.word()))
+    }
+
+    /// Removes the abilities that only the offer's own domain may use.
+    pub fn show_abroad(offer: &mut Flavour) {
+        if Self::NoForeignComponents.is_in(offer)
+            && let Kind::K8Slice(slice) = &mut offer.kind
+        {
+            slice.runtimes.retain(|word| word != Self::Components.word());
+        }
     }
 
     /// Returns the filter for the offers that have it.

@@ -11,7 +11,7 @@ const FOR_ALL: &str = "reach:";
 /// What precedes an entry of `runtime.own-reach`. Other domains don't see these words.
 const FOR_DOMAIN: &str = "own-reach:";
 /// The words that stay free for what a node finds out later.
-const SPARE_WORDS: usize = 2;
+const SPARE_WORDS: usize = 3;
 
 /// Adds a provider's hosts to the runtimes of an offer, as far as there is room.
 pub fn announce(runtimes: &mut Vec<String>, reach: &[String], own_reach: &[String]) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use kernel::FlavourId;
-use manager_messages::ToDiscovery;
-use rear_proto::{Code, Epoch, Flavour, Refusal, Row, Table, flavour::Domain, gpu::Device};
+use manager_messages::{Ability, ToDiscovery};
+use rear_proto::{Code, Epoch, Flavour, Kind, Refusal, Row, Table, flavour::Domain, gpu::Device};
 
 use super::{Capacity, engine::Engine, offers::OwnFlavour};
 use crate::{
@@ -19,7 +19,14 @@ impl Capacity {
     pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
         let unpaused = self.offers.unpaused(&self.allocations, id)?;
         let with_terms = self.queue.with_terms(&self.offers, &self.allocations, &self.terms, unpaused);
-        self.engine.restrict(&self.allocations, self.offers.get(id)?, with_terms)
+        let mut flavour = self.engine.restrict(&self.allocations, self.offers.get(id)?, with_terms)?;
+        if self.refuses_foreign_components
+            && Ability::Components.is_in(&flavour)
+            && let Kind::K8Slice(slice) = &mut flavour.kind
+        {
+            slice.runtimes.push(Ability::NoForeignComponents.word().to_owned());
+        }
+        Some(flavour)
     }
 
     pub(crate) fn flavours(&self) -> impl Iterator<Item = Flavour> {

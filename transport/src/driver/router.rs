@@ -15,7 +15,7 @@ use libp2p::{
 use tokio::time::{Sleep, sleep};
 
 use super::Driver;
-use crate::{event::Event, listen};
+use crate::{event::Event, listen, swarm::port_mapping};
 
 /// The pauses between searches. Even the first is longer than a search takes.
 const BACKOFF: Backoff = Backoff { first: Span::secs(15), longest: Span::secs(300) };
@@ -69,6 +69,17 @@ impl Router {
 }
 
 impl Driver {
+    pub(super) fn set_port_mapping(&mut self, is_on: bool) {
+        if self.swarm.behaviour().upnp.is_enabled() == is_on {
+            return;
+        }
+        self.swarm.behaviour_mut().upnp = is_on.then(port_mapping).into();
+        self.router = Router::new();
+        if is_on {
+            self.search_router();
+        }
+    }
+
     pub(super) fn search_router(&mut self) {
         self.router.begin_search();
         let addresses: Vec<_> = self.swarm.listeners().cloned().collect();

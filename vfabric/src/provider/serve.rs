@@ -198,6 +198,14 @@ impl Provider {
         let Tenant { mut partition, abroad, .. } = **tenant;
         let name = workload.name.clone();
 
+        let is_component = matches!(workload.program, Program::Component { .. });
+        if abroad && is_component && self.config.refuses_foreign_components {
+            return Err(Refusal::new(
+                Code::Unavailable,
+                "the provider doesn't run the WebAssembly of other domains: use a container image, or ask its operator \
+                 to run `tombolo lend --wasm`",
+            ));
+        }
         if partition.is_zero() {
             return Err(Refusal::new(
                 Code::TooLarge,

@@ -11,6 +11,10 @@ kernel::settings! {
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Runtime {
+        /// Whether other domains may run WebAssembly components here although this node runs containers or has virtual
+        /// nodes. Components run inside the daemon, so a bug in their sandbox could give a borrower control of the
+        /// container engine or the cluster. A node that has neither ignores this setting, and runs all components.
+        pub lend_wasm: bool,
         /// Maximum size of a WebAssembly component, in MiB.
         pub max_module_mib: u64,
         /// Disk space for stored WebAssembly components, in MiB; when it is full, the least recently used ones are
@@ -41,8 +45,8 @@ kernel::settings! {
         /// Registries from which workloads of other domains may pull images. Without this restriction, a borrower could
         /// reach a service on your network by using its address in an image name.
         pub registries: Vec<String>,
-        /// Local images that workloads of other domains may also use, as "name:tag". None by default, since an image
-        /// may be private.
+        /// Local images that workloads of other domains may also use, as "name:tag". On a member that was invited for
+        /// a user, this applies to the domain's other users too. None by default, since an image may be private.
         pub shared_images: Vec<String>,
         /// Folders of this machine that any workload may mount read-only, each written as "NAME=/absolute/path". A
         /// workload can copy whatever it can read. None by default.
@@ -206,6 +210,7 @@ impl Default for Runtime {
         // The public registries that most images come from.
         let registries = ["docker.io", "ghcr.io", "quay.io", "registry.k8s.io", "public.ecr.aws"];
         Self {
+            lend_wasm: false,
             max_module_mib: 64,
             modules_mib: 1024,
             compiled_mib: 1024,

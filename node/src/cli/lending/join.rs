@@ -32,7 +32,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{
-    lend::partner_name,
+    lend::{machine::offer_machine, partner_name},
     setup::{NewNode, ReadyNode},
 };
 use crate::{
@@ -60,11 +60,12 @@ pub(crate) struct JoinArgs {
     name: Option<String>,
     #[command(flatten)]
     new: NewNode,
-    /// Join the domain without offering this machine's capacity. You don't need this option to borrow a machine,
-    /// because a node that is created for borrowing offers nothing
+    /// Join the domain without offering this machine's capacity, and don't ask. This is the default in scripts. A node
+    /// that is created for borrowing offers nothing anyway
     #[arg(long)]
     no_offer: bool,
-    /// Offer this machine to the domain's other members, and don't ask for confirmation. This is the default in scripts
+    /// Offer this machine to the domain's other members, and don't ask for confirmation. This also works if the
+    /// machine is a member already
     #[arg(long, conflicts_with = "no_offer")]
     offer: bool,
     /// If the invitation is to a pool, also lend this machine to all of its members
@@ -247,7 +248,7 @@ fn wants_to_offer(global: &Global, domain: &str, args: &JoinArgs) -> anyhow::Res
     let can_ask =
         io::stdin().is_terminal() && io::stdout().is_terminal() && io::stderr().is_terminal() && !global.json();
     if args.offer || args.no_offer || !can_ask || !ReadyNode::would_create(global)? {
-        return Ok(!args.no_offer);
+        return Ok(args.offer);
     }
     terminal::eprint_line(&format!("You can use the machines of {domain} whether or not you offer your own."));
     Ok(terminal::confirm("Let the domain's other members run workloads on this machine?")?)
@@ -269,10 +270,19 @@ async fn note_unused_invitation(node: &ReadyNode<'_>) -> anyhow::Result<()> {
 async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow::Result<()> {
     let domain = token.domain.clone();
     let text = token.to_string();
-    let offers = token.role != Role::Catalogue && wants_to_offer(global, &domain.name.cell(), args)?;
+    let can_offer = token.role != Role::Catalogue;
+    let offers = can_offer && wants_to_offer(global, &domain.name.cell(), args)?;
     let is_new = ReadyNode::would_create(global)?;
     let mut node = ReadyNode::provide(global, &args.new, Domain::Join(token), offers).await?;
-    node.apply(None).await?;
+    let adds_offer = offers && !is_new && node.status.domain.key == domain.key;
+    let mut settings = if adds_offer { node.settings()? } else { None };
+    if let (Some(settings), Some(data)) = (&mut settings, &node.data) {
+        offer_machine(settings, data, &node.client()?).await?;
+    }
+    node.apply(settings).await?;
+    if is_new {
+        node.print_port_mapping()?;
+    }
     let name = domain.name.cell();
     ensure!(
         node.status.domain.key == domain.key,
@@ -297,6 +307,10 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
     let own: Vec<Flavour> = node.client()?.read(routes::flavours()).await?;
     for offer in own.iter().filter(|offer| offer.characteristics.runtimes.is_some()) {
         terminal::print_line(&fact("offers", &capacity(&offer.characteristics.base.0, &[offer])))?;
+    }
+    if is_new && can_offer && !offers {
+        let text = "nothing; to let the other members use this machine, repeat this command with --offer";
+        terminal::print_line(&fact("offers", text))?;
     }
     print_retention(&node.client()?).await?;
     Ok(terminal::print_line(&fact("next", &global.command("tombolo machines")))?)

@@ -3,7 +3,7 @@
 mod availability;
 mod invitation;
 mod limit;
-mod machine;
+pub(super) mod machine;
 pub(crate) mod pool;
 mod stop;
 mod terms;
@@ -45,7 +45,7 @@ pub(crate) struct LendArgs {
     #[arg(long, value_name = "NAME", value_parser = pool::name)]
     pool: Option<String>,
     /// Create the pool without lending this machine, for example on a server that only connects the members
-    #[arg(long, requires_all = ["pool", "to"], conflicts_with_all = ["stop", "node", "limit", "cpu", "memory", "gpu", "storage", "notice", "hours", "price", "reach", "registry"])]
+    #[arg(long, requires_all = ["pool", "to"], conflicts_with_all = ["stop", "node", "limit", "cpu", "memory", "gpu", "storage", "notice", "hours", "price", "reach", "registry", "wasm", "no_wasm"])]
     no_offer: bool,
     /// Print an invitation that transfers the borrower's loans, limits and data to a new node with a new key, for
     /// example after the borrower's laptop was stolen. The old node's key loses all access to your machines at once.
@@ -69,11 +69,11 @@ pub(crate) struct LendArgs {
     #[arg(long, default_value = "1d", value_name = "SPAN")]
     ttl: Span,
     /// Lend another node of your domain instead of this one; only works on a supernode
-    #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry", "data_sets"])]
+    #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry", "wasm", "no_wasm", "data_sets"])]
     node: Option<String>,
     /// End the loan: withdraw its invitation, and stop the borrower's workloads. With --pool and --to, only withdraw an
     /// unused invitation
-    #[arg(long, conflicts_with_all = ["limit", "cpu", "memory", "gpu", "storage", "ttl", "price", "reach", "registry", "data_sets", "address", "domain", "listen"])]
+    #[arg(long, conflicts_with_all = ["limit", "cpu", "memory", "gpu", "storage", "ttl", "price", "reach", "registry", "wasm", "no_wasm", "data_sets", "address", "domain", "listen"])]
     stop: bool,
     /// With --stop, also delete the borrower's data on this machine, even if the loan has already ended
     #[arg(long, requires_all = ["stop", "to"], conflicts_with_all = ["node", "pool"])]
@@ -266,11 +266,16 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
             args.machine.apply(settings, data)?;
             if node.can_be_supernode() {
                 settings.promote(&node.status)?;
+                // With --address, the user has forwarded the port already.
+                if !args.machine.has_address() {
+                    machine::map_ports(settings)?;
+                }
             }
         }
         _ => args.machine.refuse_changes()?,
     }
     node.apply(settings).await?;
+    node.print_port_mapping()?;
     if offers {
         node.await_cluster().await?;
         args.availability.apply(node).await?;
@@ -331,7 +336,7 @@ pub(crate) struct CreatePoolArgs {
     #[arg(value_parser = pool::name)]
     name: String,
     /// Don't lend this machine, for example because it is a small server that only connects the labs
-    #[arg(long, conflicts_with_all = ["cpu", "memory", "gpu", "storage", "price", "reach", "registry", "data_sets"])]
+    #[arg(long, conflicts_with_all = ["cpu", "memory", "gpu", "storage", "price", "reach", "registry", "wasm", "no_wasm", "data_sets"])]
     no_offer: bool,
     /// Don't ask for confirmation if your lab is already in a pool, and don't offer to start the node at boot
     #[arg(short, long)]

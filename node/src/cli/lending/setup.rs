@@ -118,6 +118,15 @@ impl<'a> ReadyNode<'a> {
         self.data.as_ref().map(Settings::read).transpose()
     }
 
+    /// Tells the user if the node asks the router for its ports.
+    pub(super) fn print_port_mapping(&self) -> anyhow::Result<()> {
+        let Some(Settings { config, .. }) = self.settings()? else { return Ok(()) };
+        if config.transport.map_ports && config.listens_for_other_machines() {
+            print_fact("router", node::PORT_MAPPING);
+        }
+        Ok(())
+    }
+
     /// Returns whether the node is a supernode, or may make itself one.
     pub(super) fn can_be_supernode(&self) -> bool {
         match self.status.role {

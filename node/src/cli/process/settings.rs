@@ -80,6 +80,12 @@ impl Settings {
         self.change(key, |text| with_setting(text, section, key, value))
     }
 
+    /// Returns whether the file gives a setting a value, even if that is the default.
+    pub(crate) fn is_in_file(&self, section: &str, key: &str) -> bool {
+        let table = self.text.parse::<toml::Table>().unwrap_or_default();
+        table.get(section).is_some_and(|section| section.get(key).is_some())
+    }
+
     /// Changes a setting, even if the file is read-only.
     pub(crate) fn choose(&mut self, setting: Setting) -> anyhow::Result<()> {
         let name = setting.name();

@@ -147,11 +147,17 @@ type CreatedNode = (Node, u64, Option<String>);
 async fn build_domain(sandbox: &Sandbox, planned_nodes: &[PlannedNode<'_>]) -> anyhow::Result<Vec<CreatedNode>> {
     let Some((first, others)) = planned_nodes.split_first() else { return Ok(Vec::new()) };
     let role = first.plan.role.name();
-    let first = build(sandbox, first, &["init", "--domain", &first.domain.name, "--role", role, "--no-offer"]).await?;
+    let first = build(
+        sandbox,
+        first,
+        &["init", "--domain", &first.domain.name, "--role", role, "--no-offer", "--runtime", "wasm"],
+    )
+    .await?;
     let issuer = &first.0;
     let joining = others.iter().map(|planned| async move {
         let token = issuer.expect(&["domain", "invite", "--role", planned.plan.role.name()]).await?;
-        let built = build(sandbox, planned, &["init", "--join", token.trim(), "--no-offer"]).await?;
+        let built =
+            build(sandbox, planned, &["init", "--join", token.trim(), "--no-offer", "--runtime", "wasm"]).await?;
         built.0.wait_for_peer(issuer).await?;
         anyhow::Ok(built)
     });

@@ -46,6 +46,13 @@ pub(super) struct MachineArgs {
     /// repeated. A borrower can copy everything in it. NAME=none stops offering it
     #[arg(long = "data", value_name = "NAME=FOLDER", value_parser = data_set)]
     data_sets: Vec<DataSet>,
+    /// Let borrowers run WebAssembly although this machine runs containers. It runs inside the daemon, so a bug in its
+    /// sandbox could give them control of the container engine or the cluster
+    #[arg(long)]
+    wasm: bool,
+    /// Undo --wasm
+    #[arg(long, conflicts_with = "wasm")]
+    no_wasm: bool,
     /// The name or address at which other networks reach this node, if a router forwards its port, or 'none'
     #[arg(long, value_name = "HOST[:PORT]", value_parser = external_addresses)]
     address: Option<Addresses>,
@@ -68,7 +75,16 @@ impl MachineArgs {
     }
 
     pub(super) const fn has_terms(&self) -> bool {
-        self.price.is_some() || !self.reach.is_empty() || !self.registry.is_empty() || !self.data_sets.is_empty()
+        self.price.is_some()
+            || !self.reach.is_empty()
+            || !self.registry.is_empty()
+            || !self.data_sets.is_empty()
+            || self.lends_wasm().is_some()
+    }
+
+    /// Returns the new value of `runtime.lend-wasm`, if an option sets it.
+    const fn lends_wasm(&self) -> Option<bool> {
+        if self.wasm || self.no_wasm { Some(self.wasm) } else { None }
     }
 
     pub(super) const fn has_address(&self) -> bool {
@@ -88,6 +104,7 @@ impl MachineArgs {
             list(&config.runtime.reach, &with_package_hosts(&self.reach)).map(Setting::Reach),
             list(&config.runtime.registries, &self.registry).map(Setting::Registries),
             self.changed_data_sets(config, data)?.map(Setting::DataSets),
+            self.lends_wasm().map(Setting::LendWasm),
             self.address.as_ref().map(usable).map(Setting::ExternalAddresses),
         ];
         chosen.into_iter().flatten().try_for_each(|setting| settings.choose(setting))
@@ -119,14 +136,18 @@ impl MachineArgs {
         if self.is_empty() {
             return Ok(());
         }
-        let text = "--price, --reach, --registry, --data and --address only work if your user owns the node: edit the \
-            config.toml of this node instead, and restart the node";
+        let text = "--price, --reach, --registry, --data, --wasm and --address only work if your user owns the node: \
+            edit the config.toml of this node instead, and restart the node";
         Err(WrongUsage(text.to_owned()))
     }
 }
 
 /// Lets the node run containers if the machine has an engine, and offer the machine if it offers nothing.
-pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, client: &Client) -> anyhow::Result<()> {
+pub(in crate::cli::lending) async fn offer_machine(
+    settings: &mut Settings,
+    data: &DataDir,
+    client: &Client,
+) -> anyhow::Result<()> {
     let config = settings.config.clone();
     if config.runtime.containers == ContainerEngine::Kubernetes {
         return Ok(());
@@ -162,6 +183,18 @@ pub(super) async fn offer_machine(settings: &mut Settings, data: &DataDir, clien
     }
     let runtimes = extended(&config.vfabric.runtimes, &[RUNTIME.to_owned()]);
     settings.change("runtimes", |text| with_containers(&with_setting(text, "vfabric", "runtimes", runtimes)?))
+}
+
+/// Lets a domain's first node ask the router for its ports when it begins to lend, unless its file has decided that.
+pub(super) fn map_ports(settings: &mut Settings) -> anyhow::Result<()> {
+    let config = &settings.config;
+    let has_offered_nothing = config.role_is_default && config.offer.is_empty();
+    let needs_router = config.listens_for_other_machines() && config.external_addresses.is_empty();
+    let is_undecided = !settings.is_read_only && !settings.is_in_file("transport", "map-ports");
+    if has_offered_nothing && needs_router && is_undecided {
+        settings.set("transport", "map-ports", true)?;
+    }
+    Ok(())
 }
 
 /// Returns a list with the new entries that it lacks; with [`NONE`] among them, only the new ones.
@@ -218,6 +251,23 @@ fn external_addresses(text: &str) -> Result<Addresses, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn first_loan_asks_the_router_unless_the_file_has_decided_that() {
+        for (text, is_changed) in [
+            ("role-is-default = true\n", true),
+            ("role-is-default = true\n[transport]\nmap-ports = false\n", false),
+            ("role-is-default = true\nlisten = ['/ip4/127.0.0.1/tcp/0']\n", false),
+            ("role = 'supernode'\n", false),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let data = DataDir::new(folder.path());
+            std::fs::write(data.config(), text).unwrap();
+            let mut settings = Settings::read(&data).unwrap();
+            map_ports(&mut settings).unwrap();
+            assert_eq!(settings.changes == ["map-ports"], is_changed, "{text}");
+        }
+    }
 
     #[test]
     fn an_address_is_a_name_or_an_ip_address_with_an_optional_port() {

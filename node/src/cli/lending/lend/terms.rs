@@ -5,6 +5,7 @@ use daemon::{
     config::{Config, RUNTIME, Runtime},
 };
 use kernel::{Quantity, Resource, Resources};
+use orchestrator::intent::Ability;
 use rear_proto::{Kind, Money, library, price};
 
 use crate::cli::{
@@ -239,9 +240,15 @@ fn programs(offers: &[&Flavour], runtime: Option<&Runtime>) -> String {
     let shared = shared.map(|images| format!("this machine: {}", images.join(", ").cell()));
     let sources: Vec<String> =
         library.into_iter().chain(Some(registries.cell()).filter(|list| !list.is_empty())).chain(shared).collect();
-    match (runs(RUNTIME), runs("wasm")) {
-        (true, true) => format!("WebAssembly, and containers with images from {}", sources.join("\nand from ")),
-        (true, false) => format!("containers with images from {}", sources.join("\nand from ")),
+    let containers = format!("containers with images from {}", sources.join("\nand from "));
+    let place = if runtime.is_some() { "" } else { " on that machine" };
+    let refusal = format!("no WebAssembly, which would run inside the daemon; use --wasm{place} to allow it");
+    let refuses_components = runs(Ability::NoForeignComponents.word());
+    match (runs(RUNTIME), runs(Ability::Components.word())) {
+        (true, true) if refuses_components => format!("{containers}\nbut {refusal}"),
+        (true, true) => format!("WebAssembly, and {containers}"),
+        (true, false) => containers,
+        (false, _) if refuses_components => format!("no containers, and {refusal}"),
         (false, _) => "WebAssembly, but no containers".to_owned(),
     }
 }
