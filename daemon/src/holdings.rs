@@ -8,7 +8,7 @@ use daemon_host::clock;
 use daemon_views::{providers::Names, ps};
 use kernel::{AllocationId, DomainKey, Rng, Time};
 use ledger::LEDGER;
-use rear_proto::{Table, application::ApplicationName, local::NodeIdentity, membership::Role};
+use rear_proto::{Table, application::ApplicationName, local::NodeIdentity, membership::Role, record::encrypted};
 
 use crate::archive::read_tables;
 
@@ -36,11 +36,16 @@ impl Holdings {
     /// If the key or the ledger can't be read.
     pub fn read(data: &DataDir) -> anyhow::Result<Self> {
         let rows = read_tables(&data.path().join(LEDGER), &Table::ALL)?;
+        let signer = data.signer()?;
         // An agent that never starts doesn't act on its domain, role or settings.
-        let identity = NodeIdentity { signer: data.signer()?, domain: DomainKey([0; 32]), role: Role::Supernode };
+        let identity = NodeIdentity { signer: signer.clone(), domain: DomainKey([0; 32]), role: Role::Supernode };
         let mut agent = Agent::new(Config::default().agent(), identity, Rng::from_number(0));
         for table in Table::ALL {
-            rows.iter(table.into()).try_for_each(|(key, value)| agent.restore(table, key, value))?;
+            for (key, value) in rows.iter(table.into()) {
+                let value = encrypted::decrypt_row(&signer, table, key, value)?;
+                let converted = migrate::current(table, key, &value)?;
+                agent.restore(table, key, converted.as_deref().unwrap_or(&value))?;
+            }
         }
         Ok(Self::of(agent.managers(), clock::wall()))
     }

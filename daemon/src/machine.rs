@@ -97,7 +97,8 @@ pub(crate) async fn open(
         tested: data.isolation(),
     });
 
-    let (committer, durable) = Committer::start(ledger, store, Settings { floor, ..Settings::default() }, data.path())?;
+    let settings = Settings { floor, erased_tables: storage::ERASED_TABLES, ..Settings::default() };
+    let (committer, durable) = Committer::start(ledger, store, settings, data.path())?;
     let started = run.clock.read().0 as f64 / 1000.0;
     let metrics = Metrics::new(started, data.path().to_owned(), committer.metrics_reader());
     committer.time_syncs(metrics.sync_timer());

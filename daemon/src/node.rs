@@ -32,7 +32,7 @@ use driver::backend::Backend;
 use futures::future::{BoxFuture, join_all};
 use kernel::{NodeId, Rng, Time};
 use ledger::{commit::CommitLog, row::Tables};
-use rear_proto::{Row, Signer, Table, flavour::Domain, membership::Role};
+use rear_proto::{Row, Signer, Table, flavour::Domain, membership::Role, record::encrypted};
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -149,7 +149,8 @@ impl RunningNode {
             for table in Table::ALL {
                 for (key, value) in rows.iter(table.into()) {
                     let promoted = promotion.as_ref().filter(|row| row.table == table && row.key == key);
-                    agent.restore(table, key, promoted.and_then(|row| row.value.as_deref()).unwrap_or(value))?;
+                    let value = promoted.and_then(|row| row.value.as_deref()).unwrap_or(value);
+                    agent.restore(table, key, &encrypted::decrypt_row(&signer, table, key, value)?)?;
                 }
             }
             let (epoch, row) = epoch::next(&rows, run.number, run.clock.now())?;
@@ -275,6 +276,7 @@ impl RunningNode {
                 clock: Arc::clone(&run.clock),
                 jumps: run.jumps.clone(),
                 set: run.set,
+                signer,
                 commit_log,
                 durable,
                 executors,

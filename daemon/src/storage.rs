@@ -6,12 +6,17 @@ mod trial;
 use std::{path::Path, time::Duration};
 
 use anyhow::{Context as _, bail};
-use daemon_files::repairs::{Found, Repairs};
+use daemon_files::{
+    data_dir::DataDir,
+    repairs::{Found, Repairs},
+};
 use ledger::{
-    DirLock, LEDGER_COPY, Ledger, Opened, Options,
+    DirLock, LEDGER_COPY, Ledger, Opened, Options, Seq,
+    row::{self, Tables},
     store::{self, Checksums, Store, StoreError, TABLES},
 };
-use migrate::UpgradeError;
+use migrate::Upgrade;
+use rear_proto::{Row, Signer, Table};
 
 use self::trial::Trial;
 pub use self::{stopped::stored_listing, trial::read_tables};
@@ -20,6 +25,10 @@ use crate::MIB;
 /// How long a new daemon waits for a killed one to release the data directory: the system still has to finish its disk
 /// writes and free its memory.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The tables whose rows have workloads' variables. A deletion erases them, since `node.key` lies beside the ledger.
+pub(crate) const ERASED_TABLES: &[row::Table] =
+    &[row::Table(Table::Intents.number()), row::Table(Table::Workloads.number())];
 
 /// Opens the ledger and the store, rewrites the rows of earlier versions, and brings the store up to date with the
 /// ledger. On a full disk it returns no store: the daemon can run without it until the next start.
@@ -65,19 +74,44 @@ fn upgraded(
     store: Option<Store>,
     mut opened: Opened,
 ) -> anyhow::Result<(Ledger, Option<Store>, Opened)> {
-    let rows = match migrate::upgrade(&mut ledger, &mut opened) {
-        Ok(0) => return Ok((ledger, store, opened)),
-        Err(UpgradeError::Ledger(error)) if error.is_disk_full() => bail!(
+    let signer = own_key(dir, &opened.rows)?;
+    let Some(upgrade) = Upgrade::plan(&opened.rows, &signer).context("cannot upgrade the ledger")? else {
+        return Ok((ledger, store, opened));
+    };
+    // sled keeps replaced values, which may be plain text. Empty it first, since only an old ledger leads here again.
+    let store = match store {
+        Some(store) => unless_full(store.refill(&Tables::default(), Seq(0)))?,
+        None => None,
+    };
+    match upgrade.store(&mut ledger, &mut opened) {
+        Err(error) if error.is_disk_full() => bail!(
             "cannot upgrade the ledger in {}, because the disk is full: free {} MiB, and start the node again",
             dir.display(),
-            (ledger.size() + ledger.live_size()).div_ceil(MIB)
+            (2 * ledger.live_size()).div_ceil(MIB)
         ),
-        upgraded => upgraded.context("cannot upgrade the ledger")?,
-    };
-    tracing::info!(rows, "upgraded the ledger, and kept the previous one as {}", dir.join(LEDGER_COPY).display());
+        stored => stored.context("cannot upgrade the ledger")?,
+    }
+    tracing::info!("upgraded the ledger, and kept its previous rows in {}", dir.join(LEDGER_COPY).display());
     let Some(store) = store else { return Ok((ledger, None, opened)) };
     let store = unless_full(store.clear_and_fill(&opened.rows, opened.last_seq).map(|()| store))?;
     Ok((ledger, store, opened))
+}
+
+/// Returns the node's key, unless the ledger belongs to another node: rows that were encrypted with it would be lost.
+fn own_key(dir: &Path, rows: &Tables) -> anyhow::Result<Signer> {
+    let signer = DataDir::new(dir).signer()?;
+    let table = Table::Membership;
+    let membership =
+        rows.iter(table.into()).map(|(key, value)| Row { table, key: key.into(), value: Some(value.into()) });
+    if let Some(owner) = federation::owner(&membership.collect::<Vec<_>>())
+        && owner != signer.id()
+    {
+        bail!(
+            "the ledger in {} belongs to another node than node.key does: restore the key of node {owner}",
+            dir.display()
+        );
+    }
+    Ok(signer)
 }
 
 fn caught_up(dir: &Path, opened: &Opened, known: &Checksums) -> Result<Store, StoreError> {

@@ -45,6 +45,7 @@ const LOAN_STOPPED: u64 = 1_799_061_507_630;
 const LIBRARY_STOPPED: u64 = 1_799_157_244_927;
 const JOBS_STOPPED: u64 = 1_799_157_158_443;
 const POOL_STOPPED: u64 = 1_799_157_299_170;
+const LAB_STOPPED: u64 = 1_799_458_468_574;
 const POOL: [&str; 2] = ["pool-founder", "pool-member"];
 /// Cache size for components, of which the directories have none.
 const MODULES: u64 = 1 << 20;
@@ -119,22 +120,81 @@ async fn both_labs_of_a_pool_start() {
 }
 
 #[tokio::test]
+async fn a_lab_starts_with_its_members_jobs() {
+    for name in ["lab", "lab-server", "lab-member"] {
+        opens_whole(name, LAB_STOPPED).await;
+    }
+    let copy = fs::read(format!("{RELEASED}/lab-member/lab-jobs.json")).unwrap();
+    let jobs: Vec<api::schema::Intent> = serde_json::from_slice(&copy).unwrap();
+    assert_eq!(Vec::from_iter(jobs.iter().map(|job| job.name.as_str())), ["report", "sweep", "train"]);
+}
+
+#[tokio::test]
+async fn a_job_keeps_its_variables_its_record_and_its_checkpoint() {
+    let dir = copy_of("lab");
+    let (node, _) = start(&DataDir::new(dir.path()), LAB_STOPPED).await;
+    let sweep = "84809a913789e5acc313757cfab4c207".parse().unwrap();
+    let train = "fffa764f57563b360bbc969dba5c067a".parse().unwrap();
+
+    let definition = node.agent_handle.read(move |managers, _| json!(managers.orchestrator.definition(&train)));
+    assert!(definition.await.unwrap().to_string().contains("sample-value-2"));
+    let record = json!(node.jobs.record_of(sweep).await.unwrap());
+    let origin = json!({ "each": ["n=1,2"], "variables": ["TOKEN"], "mounts": { "/words": { "source": "./words" } } });
+    let expected = json!({ "status": { "origin": origin, "inputs": [{ "sources": ["input"] }] } });
+    assert!(holds(&record, &expected), "{record:#}");
+    let checkpoint = node.jobs.checkpoints(train).into_values().next().unwrap();
+    assert_eq!(file_in(&fs::read(checkpoint).unwrap(), "epoch"), "3\n");
+    node.end().await.unwrap();
+}
+
+#[test]
+fn an_upgrade_leaves_no_variable_in_the_ledger_its_copy_or_the_tables() {
+    let has_variable = |file: &Path| String::from_utf8_lossy(&fs::read(file).unwrap()).contains("sample-value");
+    for name in ["lab", "lab-server"] {
+        let dir = copy_of(name);
+        let files = [LEDGER, "tables/db", LEDGER_COPY].map(|file| dir.path().join(file));
+        assert!(has_variable(&files[0]));
+        // The samples have no tables, so fill them as the release did.
+        let (ledger, opened) = ledger::Ledger::open(dir.path(), daemon::ledger_options()).unwrap();
+        let store = ledger::store::Store::open(dir.path()).unwrap();
+        store.clear_and_fill(&opened.rows, opened.last_seq).unwrap();
+        store.flush_lazily().unwrap();
+        drop((ledger, store));
+        assert!(has_variable(&files[1]));
+
+        drop(daemon::open(dir.path()).unwrap());
+        for file in &files {
+            assert!(!has_variable(file), "{}", file.display());
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_node_that_was_killed_during_its_upgrade_starts_whole() {
     for (name, stopped) in [("consumer", STOPPED), ("lending", LOAN_STOPPED)] {
         let finished = copy_of(name);
-        let original = fs::read(finished.path().join(LEDGER)).unwrap();
         drop(daemon::open(finished.path()).unwrap());
+        let copy = fs::read(finished.path().join(LEDGER_COPY)).unwrap();
         let upgraded = fs::read(finished.path().join(LEDGER)).unwrap();
-        assert!(upgraded.len() > original.len());
 
-        for written in [original.len(), original.len().midpoint(upgraded.len()), upgraded.len() - 1, upgraded.len()] {
+        for written in [0, upgraded.len() / 2, upgraded.len()] {
             let dir = copy_of(name);
-            fs::copy(finished.path().join(LEDGER_COPY), dir.path().join(LEDGER_COPY)).unwrap();
-            fs::write(dir.path().join(LEDGER), &upgraded[..written]).unwrap();
+            fs::write(dir.path().join(LEDGER_COPY), &copy).unwrap();
+            fs::write(dir.path().join("ledger.new"), &upgraded[..written]).unwrap();
             is_whole(dir.path(), name, stopped).await;
-            assert_eq!(fs::read(dir.path().join(LEDGER_COPY)).unwrap(), original);
+            assert_eq!(fs::read(dir.path().join(LEDGER_COPY)).unwrap(), copy);
         }
     }
+}
+
+#[test]
+fn the_key_of_another_node_leaves_an_old_ledger_unchanged() {
+    let dir = copy_of("consumer");
+    fs::copy(format!("{RELEASED}/provider/node.key"), dir.path().join("node.key")).unwrap();
+    let before = fs::read(dir.path().join(LEDGER)).unwrap();
+    let error = daemon::open(dir.path()).unwrap_err();
+    assert!(error.to_string().contains("belongs to another node"), "{error}");
+    assert_eq!(fs::read(dir.path().join(LEDGER)).unwrap(), before);
 }
 
 #[tokio::test]
@@ -167,6 +227,7 @@ async fn the_results_of_a_job_can_be_read() {
         ("jobs-borrower", JOBS_STOPPED, "1cc8a55536746674070244a6dc93e33f", "done\n"),
         ("borrowing", LOAN_STOPPED, "bcf40f7684cb73756d84d265d124ee7c", "done\n"),
         ("pool-member", POOL_STOPPED, "730b4ae172a1b6779145e68e1448f785", "two\n"),
+        ("lab", LAB_STOPPED, "84809a913789e5acc313757cfab4c207", "two\n"),
     ] {
         let dir = copy_of(name);
         let (node, _) = start(&DataDir::new(dir.path()), stopped).await;
@@ -202,9 +263,9 @@ async fn a_volume_backup_keeps_its_files_and_its_schedule() {
 
 #[tokio::test]
 async fn a_packed_folder_unpacks() {
-    for name in POOL {
+    for (name, stopped) in [(POOL[0], POOL_STOPPED), (POOL[1], POOL_STOPPED), ("lab-server", LAB_STOPPED)] {
         let dir = copy_of(name);
-        let (node, _) = start(&DataDir::new(dir.path()), POOL_STOPPED).await;
+        let (node, _) = start(&DataDir::new(dir.path()), stopped).await;
         let library = node.library.as_ref().unwrap();
         let digest = library.folders().await[0].manifest;
         let store = library.store();

@@ -103,6 +103,31 @@ impl Table {
         Self::ALL.into_iter().find(|table| table.number() == number)
     }
 
+    /// Returns whether the table's rows are [encrypted]. They hold workloads' variables, commands and output, or the
+    /// secrets that partners share. An audit needs none of them.
+    pub const fn is_private(self) -> bool {
+        match self {
+            Self::Intents | Self::Workloads | Self::Ended | Self::Tasks | Self::Interconnect => true,
+            Self::Starts
+            | Self::Flavours
+            | Self::Allocations
+            | Self::Ratings
+            | Self::Candidates
+            | Self::Reservations
+            | Self::Contracts
+            | Self::Renewals
+            | Self::Keys
+            | Self::Peerings
+            | Self::Membership
+            | Self::Members
+            | Self::Tokens
+            | Self::Partners
+            | Self::Governance
+            | Self::Subscriptions
+            | Self::Library => false,
+        }
+    }
+
     /// Returns the table's name, as in the store.
     pub const fn name(self) -> &'static str {
         match self {

@@ -106,6 +106,19 @@ impl Deployment {
         if let Program::Pod(pod) = &self.program { Some(pod) } else { None }
     }
 
+    /// Returns the deployment without any variables.
+    #[must_use]
+    pub fn without_variables(mut self) -> Self {
+        self.env.clear();
+        if let Program::Pod(pod) = &mut self.program {
+            let Pod { init_containers, containers, .. } = Arc::make_mut(pod);
+            for container in init_containers.iter_mut().chain(containers) {
+                container.env.clear();
+            }
+        }
+        self
+    }
+
     /// Returns whether it is a container or a pod.
     pub const fn has_containers(&self) -> bool {
         matches!(self.program, Program::Container(_) | Program::Pod(_))

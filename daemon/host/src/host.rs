@@ -21,7 +21,7 @@ use ledger::{
     commit::{CommitLog, Health},
     row,
 };
-use rear_proto::{Refusal, ResponseMessage, fabric::FabricResponseMessage};
+use rear_proto::{Refusal, ResponseMessage, Signer, fabric::FabricResponseMessage, record::encrypted};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -97,6 +97,8 @@ pub struct Host<D> {
     pub jumps: ClockMonitor,
     /// How the clock was set while the node was down.
     pub set: Option<ClockCorrection>,
+    /// The node's key, which encrypts the rows of private tables.
+    pub signer: Signer,
     /// Makes batches durable.
     pub commit_log: Box<dyn CommitLog<Vec<Output>>>,
     /// Outputs whose rows are durable, from `commit_log`.
@@ -355,7 +357,8 @@ impl<D: Executor> Host<D> {
             return Ok(());
         }
         promises.iter().for_each(|output| self.executors.prepare(output));
-        let rows = rows.into_iter().map(row::Row::from).collect();
+        let rows = rows.into_iter().map(|row| encrypted::encrypt_row(&self.signer, row).map(row::Row::from));
+        let rows = rows.collect::<Result<_, _>>().map_err(|error| HostError::Storage(error.to_string()))?;
         self.commit_log.submit(rows, promises).map_err(|_| self.failed())
     }
 

@@ -21,7 +21,7 @@ struct Starts {
 
 impl Record for Starts {
     /// Every start reads this row first, so raising its version also keeps earlier programs away from the ledger.
-    const VERSION: u16 = 3;
+    const VERSION: u16 = 4;
 }
 
 /// Reads the time from the row that has it. Other rows of its table may decode in the same way, so the key decides.
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn other_rows_of_the_table_report_no_time() {
-        let value = Some([&[3, 0], &codec::encode(&(7_u32, Time(5), None::<Time>))[..]].concat());
+        let value = Some([&[4, 0], &codec::encode(&(7_u32, Time(5), None::<Time>))[..]].concat());
         let time = |key: &[u8]| last_reported(&Row { table: Table::Starts, key: key.to_vec(), value: value.clone() });
         assert_eq!([time(STARTS_KEY), time(b"unused")], [Some(Time(5)), None]);
     }

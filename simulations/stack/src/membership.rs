@@ -8,6 +8,7 @@ use rear_proto::{
     RequestMessage, Response, Row, Signer, Table,
     local::DomainSecret,
     membership::{Role, Token},
+    record::encrypted,
 };
 use simulations::plan::Plan;
 
@@ -129,10 +130,11 @@ pub(crate) fn restore_agent(
     config: agent::Config,
     identity: Identity,
 ) -> anyhow::Result<Agent> {
+    let signer = identity.signer.clone();
     let mut agent = Agent::new(config, identity, Rng::from_number(0));
     for table in Table::ALL {
         for (key, value) in rows.iter(table.into()) {
-            agent.restore(table, key, value)?;
+            agent.restore(table, key, &encrypted::decrypt_row(&signer, table, key, value)?)?;
         }
     }
     Ok(agent)

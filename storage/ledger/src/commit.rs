@@ -57,12 +57,14 @@ pub struct Settings {
     pub floor: u64,
     /// Idle time after which the thread measures free space and flushes the tables.
     pub idle: Duration,
+    /// The tables whose deleted rows must soon leave the disk, even if they take no room worth freeing.
+    pub erased_tables: &'static [Table],
 }
 
 impl Default for Settings {
     fn default() -> Self {
         // 4096 batches take some megabytes, and some tens of milliseconds to sync in large groups on a slow disk.
-        Self { queue: 4096, floor: 64 * 1024 * 1024, idle: Duration::from_secs(1) }
+        Self { queue: 4096, floor: 64 * 1024 * 1024, idle: Duration::from_secs(1), erased_tables: &[] }
     }
 }
 

@@ -12,7 +12,7 @@
 //! | `frame.rs`, `scan.rs` | the format of a frame; reading all frames, and distinguishing torn writes from damage |
 //! | `parts.rs` | a batch that takes several frames |
 //! | `compact.rs`, `live.rs` | replaces a file that grew long with a shorter one; the size of that one |
-//! | `rewrite.rs` | saves a copy of the file before an upgrade changes its rows |
+//! | `rewrite.rs` | replaces all rows for an upgrade, and saves the earlier ones |
 //! | `verify.rs` | reads a ledger without changing it |
 //! | `lock.rs` | allows only one daemon for each data directory |
 //! | `file.rs`, `fault.rs` | the disk interface of the ledger; an implementation for tests with injected faults |
@@ -32,6 +32,7 @@ pub(crate) mod fault;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::path::Path;
@@ -48,7 +49,7 @@ use self::file::{Disk, File, RealDisk, write_all};
 use self::frame::Head;
 use self::live::LiveRows;
 use self::scan::{Scanner, Step};
-use crate::row::{Row, Tables};
+use crate::row::{Row, Table, Tables};
 
 /// Name of the ledger in the data directory.
 pub const LEDGER: &str = "ledger";
@@ -173,6 +174,8 @@ pub struct Ledger {
     durable: Seq,
     head: Hash,
     live: LiveRows,
+    /// The tables from which rows were deleted since the last compaction.
+    with_deleted_rows: BTreeSet<Table>,
     /// Smallest size from which compaction pays off; larger after a failed one.
     compact_at: u64,
     poisoned: Option<Poisoned>,
@@ -214,6 +217,7 @@ impl Ledger {
 
         let mut scanner = Scanner::new(&*file, size)?;
         let mut rows = Tables::default();
+        let mut with_deleted_rows = BTreeSet::new();
         // Frames that no later frame reports as durable: offset and number.
         let mut unsure: Vec<(u64, Seq)> = Vec::new();
         let torn = loop {
@@ -224,6 +228,7 @@ impl Ledger {
                     if found.frame.kind == Kind::Batch {
                         unsure.push((found.offset, found.frame.seq));
                     }
+                    with_deleted_rows.extend(tables_of_deletions(&found.frame.rows));
                     rows.extend(found.frame.rows);
                 }
                 Step::End => break None,
@@ -248,8 +253,20 @@ impl Ledger {
         let compact_at = options.compact_above;
         let live = LiveRows::of(&rows);
         let opened = Opened { rows, last_seq: last, torn };
-        let ledger =
-            Self { disk, file, options, len, last, durable: last, head, live, compact_at, poisoned: None, _lock: None };
+        let ledger = Self {
+            disk,
+            file,
+            options,
+            len,
+            last,
+            durable: last,
+            head,
+            live,
+            with_deleted_rows,
+            compact_at,
+            poisoned: None,
+            _lock: None,
+        };
         Ok((ledger, opened))
     }
 
@@ -277,6 +294,7 @@ impl Ledger {
             return Err(AppendError::Io(error));
         }
         self.len += bytes.len() as u64;
+        self.with_deleted_rows.extend(batches.iter().copied().flat_map(tables_of_deletions));
         batches.into_iter().flatten().for_each(|row| self.live.apply(row.table, &row.key, row.value.as_deref()));
         (self.last, self.head) = (last, head);
         Ok(last)
@@ -331,6 +349,10 @@ impl fmt::Debug for Ledger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Ledger").field("len", &self.len).field("last", &self.last).finish_non_exhaustive()
     }
+}
+
+fn tables_of_deletions(rows: &[Row]) -> impl Iterator<Item = Table> {
+    rows.iter().filter(|row| row.value.is_none()).map(|row| row.table)
 }
 
 /// Creates a ledger under a temporary name first, so that a file named `ledger` is always complete.

@@ -1,7 +1,7 @@
 //! Rewrites the rows that earlier releases have stored. No other crate decodes the old versions of records, but managers
 //! fill in what only a running node knows, such as the place of a replica's data.
 //!
-//! A starting daemon calls [`upgrade`], which stores the new rows. Readers that must not change a ledger or an archive
+//! A starting daemon stores the new rows through an [`Upgrade`]. Readers that must not change a ledger or an archive
 //! call [`in_memory`] or [`current`] instead.
 //!
 //! | file | purpose |
@@ -25,38 +25,62 @@ use ledger::{
     Ledger, Opened, RewriteError,
     row::{Row, Tables},
 };
-use rear_proto::{RecordError, Table, wire::codec};
+use rear_proto::{RecordError, Signer, Table, record::encrypted, wire::codec};
 use serde::de::DeserializeOwned;
 
 use self::records::Step;
 
-/// Why a ledger was not upgraded. It still has either all of its old rows or all of the new ones.
-#[derive(Debug, thiserror::Error)]
-pub enum UpgradeError {
-    /// An old row is damaged.
-    #[error(transparent)]
-    Record(#[from] RecordError),
-    /// The disk has failed, or is full.
-    #[error(transparent)]
-    Ledger(#[from] RewriteError),
+/// The changes that bring the rows of a ledger up to date.
+#[derive(Debug)]
+pub struct Upgrade {
+    /// The rows of private tables that are stored as plain text, encrypted but in their old versions.
+    encrypted: Vec<Row>,
+    /// The old rows in their current versions.
+    converted: Vec<Row>,
 }
 
-/// Rewrites the old rows of a ledger in one batch, after saving a copy of it. Updates `opened`, and returns the number
-/// of these rows. A ledger without any stays untouched.
-///
-/// # Errors
-/// If an old row can't be read, or the disk fails.
-pub fn upgrade(ledger: &mut Ledger, opened: &mut Opened) -> Result<usize, UpgradeError> {
-    let rows = changes(&opened.rows)?;
-    let count = rows.len();
-    if count > 0 {
-        opened.last_seq = ledger.rewrite(&rows)?;
-        opened.rows.extend(rows);
+impl Upgrade {
+    /// Returns the changes that these rows need; `None` if they need none. `signer` must be the ledger's own key.
+    ///
+    /// # Errors
+    /// If an old row can't be read.
+    pub fn plan(tables: &Tables, signer: &Signer) -> Result<Option<Self>, RecordError> {
+        let mut upgrade = Self { encrypted: Vec::new(), converted: Vec::new() };
+        for table in Table::ALL {
+            for (key, value) in tables.iter(table.into()) {
+                let stored = |value| {
+                    let row = rear_proto::Row { table, key: key.to_vec(), value: Some(value) };
+                    encrypted::encrypt_row(signer, row).map(Row::from)
+                };
+                if encrypted::is_exposed(table, value) {
+                    upgrade.encrypted.push(stored(value.to_vec())?);
+                }
+                let value = encrypted::decrypt_row(signer, table, key, value)?;
+                if records::is_outdated_cache(table, &value) {
+                    upgrade.converted.push(Row::removed(table.into(), key));
+                } else if let Some(value) = current(table, key, &value)? {
+                    upgrade.converted.push(stored(value)?);
+                }
+            }
+        }
+        let is_needed = !upgrade.encrypted.is_empty() || !upgrade.converted.is_empty();
+        Ok(is_needed.then_some(upgrade))
     }
-    Ok(count)
+
+    /// Saves a copy of the ledger, replaces the ledger with one of the new rows, and updates `opened`.
+    ///
+    /// # Errors
+    /// If the disk fails, or is full. The ledger then has either all of its old rows or all of the new ones.
+    pub fn store(self, ledger: &mut Ledger, opened: &mut Opened) -> Result<(), RewriteError> {
+        opened.rows.extend(self.encrypted);
+        let earlier = opened.rows.clone();
+        opened.rows.extend(self.converted);
+        opened.last_seq = ledger.rewrite(&earlier, &opened.rows)?;
+        Ok(())
+    }
 }
 
-/// Returns these tables with every row in its current version.
+/// Returns these tables with every row in its current version, except for encrypted rows.
 ///
 /// # Errors
 /// If an old row can't be read.

@@ -17,8 +17,9 @@ pub(crate) enum Step {
 /// Returns the steps of the record that a row holds. The first one leads from version 1 to version 2.
 pub(crate) fn steps(table: Table, key: &[u8]) -> &'static [Step] {
     match table {
-        // Version 3 only keeps earlier programs away, which would misread the signed values of protocol 2.
-        Table::Starts if key == b"starts" => &[Append(1), Append(0)],
+        // Version 3 only keeps earlier programs away, which would misread the signed values of protocol 2. Version 4 makes
+        // sure that every earlier ledger is rewritten, even if its only rows in plain text are deleted ones.
+        Table::Starts if key == b"starts" => &[Append(1), Append(0), Append(0)],
         Table::Intents => &[
             Append(3),
             Append(2),

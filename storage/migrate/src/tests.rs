@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::{fs, os::unix::fs::PermissionsExt as _};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 
 use kernel::{DomainKey, Resources, Span, Time};
 use ledger::{LEDGER, LEDGER_COPY, Options};
@@ -137,8 +137,8 @@ fn appended_fields_get_their_defaults() {
     let loan = Some(("zone0001", Resources::default(), true));
     let criteria = ("", "", none, none);
     for (table, key, old, new) in [
-        (Table::Starts, "starts", row(1, (7, Time(5))), row(3, (7, Time(5), none))),
-        (Table::Starts, "starts", row(2, (7, Time(5), Some(Time(1)))), row(3, (7, Time(5), Some(Time(1))))),
+        (Table::Starts, "starts", row(1, (7, Time(5))), row(4, (7, Time(5), none))),
+        (Table::Starts, "starts", row(2, (7, Time(5), Some(Time(1)))), row(4, (7, Time(5), Some(Time(1))))),
         (Table::Contracts, "id", row(1, "fields"), row(2, ("fields", false, none))),
         (Table::Reservations, "id", row(1, "fields"), row(2, ("fields", false, none))),
         (Table::Tokens, "id", row(1, token), row(3, (token, none, false))),
@@ -174,36 +174,67 @@ fn unknown_versions_are_left_to_the_managers_which_refuse_them() {
     }
 }
 
-/// Returns a folder whose ledger has one row.
-fn folder_with(table: Table, key: &str, value: Vec<u8>) -> tempfile::TempDir {
+fn signer() -> Signer {
+    Signer::from_secret(&[1; 32])
+}
+
+/// Returns a folder whose ledger has had these changes.
+fn folder_with(rows: &[Row]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let (mut ledger, _) = Ledger::open(folder.path(), Options::default()).unwrap();
-    ledger.append([&[Row::put(table.into(), key, value)][..]]).unwrap();
+    ledger.append([rows]).unwrap();
     ledger.sync().unwrap();
     folder
 }
 
-#[test]
-fn a_ledger_is_upgraded_once_and_its_private_copy_stays() {
-    let folder = folder_with(Table::Starts, "starts", row(1, (7, Time(5))));
-    let before = fs::read(folder.path().join(LEDGER)).unwrap();
-    let copy = folder.path().join(LEDGER_COPY);
-    for count in [1, 0] {
-        let (mut ledger, mut opened) = Ledger::open(folder.path(), Options::default()).unwrap();
-        let expected = in_memory(opened.rows.clone()).unwrap();
-        assert_eq!(upgrade(&mut ledger, &mut opened).unwrap(), count);
-        assert_eq!((&opened.rows, opened.last_seq), (&expected, ledger.last_seq()));
-        assert_eq!(ledger.read_rows().unwrap(), expected);
-        assert_eq!(fs::read(&copy).unwrap(), before);
-    }
-    assert_eq!(fs::metadata(copy).unwrap().permissions().mode() & 0o777, 0o600);
+fn old_starts() -> Row {
+    Row::put(Table::Starts.into(), "starts", row(3, (7, Time(5), None::<Time>)))
+}
+
+/// Upgrades the ledger of a folder, and returns its rows.
+fn upgraded(folder: &Path) -> Tables {
+    let (mut ledger, mut opened) = Ledger::open(folder, Options::default()).unwrap();
+    Upgrade::plan(&opened.rows, &signer()).unwrap().unwrap().store(&mut ledger, &mut opened).unwrap();
+    assert_eq!(opened.last_seq, ledger.last_seq());
+    assert_eq!(opened.rows, ledger.read_rows().unwrap());
+    opened.rows
 }
 
 #[test]
-fn a_damaged_row_leaves_the_ledger_unchanged() {
-    let folder = folder_with(Table::Intents, "id", row(15, "damaged"));
-    let before = fs::read(folder.path().join(LEDGER)).unwrap();
-    let (mut ledger, mut opened) = Ledger::open(folder.path(), Options::default()).unwrap();
-    assert!(matches!(upgrade(&mut ledger, &mut opened), Err(UpgradeError::Record(_))));
-    assert_eq!(fs::read(folder.path().join(LEDGER)).unwrap(), before);
+fn a_ledger_is_upgraded_once_and_its_private_copy_can_be_upgraded_again() {
+    let folder = folder_with(&[old_starts()]);
+    let rows = upgraded(folder.path());
+    assert_eq!(rows, in_memory(Tables::from_iter([old_starts()])).unwrap());
+    assert!(Upgrade::plan(&rows, &signer()).unwrap().is_none());
+
+    let copy = folder.path().join(LEDGER_COPY);
+    assert_eq!(fs::metadata(&copy).unwrap().permissions().mode() & 0o777, 0o600);
+    fs::rename(copy, folder.path().join(LEDGER)).unwrap();
+    assert_eq!(upgraded(folder.path()), rows);
+}
+
+#[test]
+fn neither_the_ledger_nor_its_copy_keeps_a_present_or_deleted_secret() {
+    let secret = row(16, "TOKEN=tulip");
+    let present = Row::put(Table::Intents.into(), "id", secret.clone());
+    let deleted = Row::removed(Table::Intents.into(), "id");
+    for (changes, expected) in
+        [(vec![old_starts(), present.clone()], Some(&secret[..])), (vec![old_starts(), present, deleted], None)]
+    {
+        let folder = folder_with(&changes);
+        let rows = upgraded(folder.path());
+        for name in [LEDGER, LEDGER_COPY] {
+            let bytes = fs::read(folder.path().join(name)).unwrap();
+            assert!(!String::from_utf8_lossy(&bytes).contains("tulip"), "{name}");
+        }
+        let stored = rows.value(Table::Intents.into(), b"id");
+        let plain = stored.map(|value| encrypted::decrypt_row(&signer(), Table::Intents, b"id", value).unwrap());
+        assert_eq!(plain.as_deref(), expected);
+    }
+}
+
+#[test]
+fn a_damaged_row_prevents_the_upgrade() {
+    let rows = Tables::from_iter([Row::put(Table::Intents.into(), "id", row(15, "damaged"))]);
+    assert!(Upgrade::plan(&rows, &signer()).is_err());
 }

@@ -95,7 +95,9 @@ impl WorkloadRecord {
         }
         // An owner that has finished with the workload doesn't come back for an unread log.
         let lines = if keep < Keep::Wanted && self.end.is_none() { Vec::new() } else { self.lines };
-        Some(Self { is_stopped: keep != Keep::All, is_paused: keep == Keep::Wanted, lines, ..self })
+        // Its variables may be secrets, and an owner that returns to the data sends them again.
+        let workload = if keep < Keep::Wanted { self.workload.without_variables() } else { self.workload };
+        Some(Self { workload, is_stopped: keep != Keep::All, is_paused: keep == Keep::Wanted, lines, ..self })
     }
 
     /// Returns how the workload ended, as seen after a restart of this node.

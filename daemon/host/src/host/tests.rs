@@ -78,6 +78,7 @@ async fn response_that_becomes_durable_during_shutdown_reaches_its_caller() {
         clock: run.clock,
         jumps: run.jumps,
         set: run.set,
+        signer: Signer::from_secret(&[1; 32]),
         commit_log: Box::new(commit_log),
         durable,
         executors: Idle,

@@ -361,3 +361,27 @@ fn a_real_directory_commits_and_has_free_space() {
     assert_eq!(store.value(Table(1), &1_u32.to_be_bytes()).unwrap(), Some(vec![7; 50]));
     assert_eq!(wait(durable.recv()), None);
 }
+
+#[test]
+fn a_deleted_row_of_an_erased_table_leaves_the_ledger_and_the_tables() {
+    let settings = Settings { idle: Duration::from_micros(100), erased_tables: &[Table(1)], ..Settings::default() };
+    let mut bench = bench_with(settings, Options::default());
+    let tables = bench.dir.path().join(crate::store::TABLES).join("db");
+    let disk = bench.disk.clone();
+    let copies = || {
+        let files = [disk.bytes(crate::LEDGER), std::fs::read(&tables).unwrap_or_default()];
+        files.iter().filter(|bytes| String::from_utf8_lossy(bytes).contains("tulip")).count()
+    };
+
+    for (row, expected) in [(Row::put(Table(1), "job", "TOKEN=tulip"), 2), (Row::removed(Table(1), "job"), 0)] {
+        bench.committer.submit(vec![row], 0).unwrap();
+        bench.next();
+        wait(async {
+            while copies() != expected {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        });
+    }
+    bench.committer.close().unwrap();
+    assert_eq!(copies(), 0);
+}

@@ -9,7 +9,7 @@ use super::file::{File, write_all};
 use super::frame::{self, Head, Kind};
 use super::scan::{Scanner, Step};
 use super::{Hash, LEDGER, LEDGER_NEW, Ledger, Poisoned, ReadError, Seq};
-use crate::row::Tables;
+use crate::row::{Table, Tables};
 
 /// Size in bytes at which a part of a snapshot ends, so that reading one stays cheap.
 const PART: usize = 1024 * 1024;
@@ -54,6 +54,12 @@ impl Ledger {
         self.live.bytes()
     }
 
+    /// Returns whether the file still has the values of rows that were deleted from this table.
+    #[must_use]
+    pub fn has_deleted_rows(&self, table: Table) -> bool {
+        self.with_deleted_rows.contains(&table)
+    }
+
     /// Replaces the file with one that starts with a snapshot of the state. Drops deleted rows, and earlier values.
     /// All batches must have been synced.
     ///
@@ -65,16 +71,16 @@ impl Ledger {
         if self.durable < self.last {
             return Err(CompactError::NotSynced(self.last));
         }
-        let result = self.replace();
+        let result = self.read_rows().map_err(CompactError::from).and_then(|rows| self.replace(&rows, self.last));
         if result.is_err() {
             self.compact_at = self.len.saturating_add(self.options.compact_above);
         }
         result
     }
 
-    fn replace(&mut self) -> Result<Compacted, CompactError> {
-        let rows = self.read_rows()?;
-        let (mut file, len, head) = match self.write_new(&rows) {
+    /// Replaces the file with a snapshot of these rows, as the state after the batch `seq`.
+    pub(super) fn replace(&mut self, rows: &Tables, seq: Seq) -> Result<Compacted, CompactError> {
+        let (mut file, len, head) = match self.write_new(rows, seq) {
             Ok(written) => written,
             Err(error) => {
                 // The file would only waste space; the next opening removes it too.
@@ -89,6 +95,9 @@ impl Ledger {
         std::mem::swap(&mut self.file, &mut file);
         let before = std::mem::replace(&mut self.len, len);
         self.head = head;
+        self.last = seq;
+        self.durable = seq;
+        self.with_deleted_rows.clear();
         self.compact_at = self.options.compact_above;
         Ok(Compacted { before, after: len })
     }
@@ -116,7 +125,7 @@ impl Ledger {
     }
 
     /// Writes and syncs the new file; returns it with its length and the hash of its last frame.
-    fn write_new(&self, tables: &Tables) -> io::Result<(Box<dyn File>, u64, Hash)> {
+    pub(super) fn write_new(&self, tables: &Tables, seq: Seq) -> io::Result<(Box<dyn File>, u64, Hash)> {
         let mut file = self.disk.create(LEDGER_NEW)?;
         let mut len = 0;
         let mut write = |bytes: &[u8]| {
@@ -137,7 +146,7 @@ impl Ledger {
                 part.push(row);
             }
             let last = rows.peek().is_none();
-            let head = Head { kind: Kind::Snapshot { last }, seq: self.last, durable: self.last, previous };
+            let head = Head { kind: Kind::Snapshot { last }, seq, durable: seq, previous };
             let mut bytes = Vec::new();
             previous = frame::encode(&mut bytes, frame::BODY_MAX, &head, part)
                 .ok_or_else(|| io::Error::other("a row exceeds the maximum size of a ledger record"))?;

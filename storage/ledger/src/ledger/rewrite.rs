@@ -1,13 +1,12 @@
-//! Changes the rows for a new version of the program, and keeps the file as it was.
+//! Replaces all rows for a new version of the program, and keeps the earlier ones in a copy.
+//!
+//! Both files are snapshots, so neither has a deleted row or an earlier value, which may have been stored as plain text.
 
 use std::io;
 
-use super::file::{read_full, write_all};
-use super::{AppendError, LEDGER_COPY, LEDGER_NEW, Ledger, Seq, is_disk_full};
-use crate::row::Row;
-
-/// The number of bytes that are copied at a time.
-const CHUNK: u64 = 1024 * 1024;
+use super::live::LiveRows;
+use super::{CompactError, LEDGER_COPY, LEDGER_NEW, Ledger, Seq, is_disk_full};
+use crate::row::Tables;
 
 /// Why rows were not rewritten.
 #[derive(Debug, thiserror::Error)]
@@ -15,9 +14,9 @@ pub enum RewriteError {
     /// The copy is incomplete, and the ledger was not changed.
     #[error("cannot save a copy of the ledger")]
     Copy(#[source] io::Error),
-    /// The batch is not known to be durable.
+    /// The new file is not known to be in place.
     #[error(transparent)]
-    Append(#[from] AppendError),
+    Replace(#[from] CompactError),
 }
 
 impl RewriteError {
@@ -25,39 +24,33 @@ impl RewriteError {
     #[must_use]
     pub fn is_disk_full(&self) -> bool {
         match self {
-            Self::Copy(error) => is_disk_full(error),
-            Self::Append(error) => error.is_disk_full(),
+            Self::Copy(error) | Self::Replace(CompactError::Io(error)) => is_disk_full(error),
+            Self::Replace(CompactError::NotSynced(_) | CompactError::Read(_) | CompactError::Poisoned(_)) => false,
         }
     }
 }
 
 impl Ledger {
-    /// Saves the file as [`LEDGER_COPY`], in place of any earlier copy. Then appends and syncs the rows as one batch,
-    /// and returns its number. After a crash, the ledger has none of the rows, or it has all and the copy is complete.
+    /// Saves the `earlier` rows as [`LEDGER_COPY`], in place of any other copy. Then replaces all rows of the ledger with
+    /// `rows`, which counts as one batch, and returns its number. After a crash, the ledger is unchanged, or it has the new
+    /// rows and the copy is complete.
     ///
     /// # Errors
     /// If the disk fails, or is full.
-    pub fn rewrite(&mut self, rows: &[Row]) -> Result<Seq, RewriteError> {
-        if let Err(error) = self.save_copy() {
+    pub fn rewrite(&mut self, earlier: &Tables, rows: &Tables) -> Result<Seq, RewriteError> {
+        self.sync().map_err(CompactError::from)?;
+        if let Err(error) = self.save_copy(earlier) {
             // The file would only waste space, and the next opening removes it too.
             let _ = self.disk.remove(LEDGER_NEW);
             return Err(RewriteError::Copy(error));
         }
-        self.append([rows])?;
-        Ok(self.sync().map_err(AppendError::from)?)
+        self.replace(rows, Seq(self.last.0 + 1))?;
+        self.live = LiveRows::of(rows);
+        Ok(self.last)
     }
 
-    fn save_copy(&self) -> io::Result<()> {
-        let mut copy = self.disk.create(LEDGER_NEW)?;
-        let mut buffer = Vec::new();
-        for offset in (0..self.len).step_by(CHUNK as usize) {
-            buffer.resize(CHUNK.min(self.len - offset) as usize, 0);
-            if read_full(&*self.file, offset, &mut buffer)? < buffer.len() {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-            write_all(&mut *copy, offset, &buffer)?;
-        }
-        copy.sync()?;
+    fn save_copy(&self, rows: &Tables) -> io::Result<()> {
+        self.write_new(rows, self.last)?;
         self.disk.rename(LEDGER_NEW, LEDGER_COPY)?;
         self.disk.sync()
     }

@@ -41,3 +41,11 @@ fn a_record_keeps_its_data() {
     assert_eq!(stored.keep(), Keep::Data);
     assert_eq!(record::encode(&stored), row);
 }
+
+#[test]
+fn the_data_of_a_deleted_workload_is_kept_without_its_variables() {
+    let mut running = WorkloadRecord { is_stopped: false, ..WorkloadRecord::unknown("db".to_owned()) };
+    running.workload.env.insert("PASSWORD".to_owned(), "tulip".to_owned());
+    assert_eq!(running.clone().reduced(Keep::Wanted).unwrap().workload, running.workload);
+    assert!(running.reduced(Keep::Data).unwrap().workload.env.is_empty());
+}
