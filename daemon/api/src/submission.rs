@@ -90,6 +90,7 @@ pub(super) async fn submit(
     }
     let id = IntentId(rand::random());
     state.0.agent.command(Command::Submit { id, intent: intent.clone(), contract }).await?;
+    state.0.bundles.mark_submitted(intent.bundles().map(|(_, bundle)| bundle));
     follow_images(state, id, intent);
     Ok(id)
 }

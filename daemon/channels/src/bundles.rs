@@ -1,6 +1,6 @@
 //! Storage for bundles: the contents of ConfigMaps and Secrets of pods, which no ledger contains.
 //!
-//! The node of the intent keeps its bundles on the disk. A provider keeps the received ones in memory until their pods
+//! The node of the intent keeps its bundles on the disk for as long as it has the intent. A provider keeps the received ones in memory until their pods
 //! have started.
 
 use std::{
@@ -25,8 +25,10 @@ use crate::modules::Modules;
 const MAX_RECEIVED: usize = 64 << 20;
 /// Time between an upload and the submission of its intent.
 const UNUSED_FOR: Duration = Duration::from_secs(3600);
-/// Pause between two searches for unused bundles.
+/// Longest pause between two searches for unused bundles, which a change of an intent ends.
 const CLEAN_INTERVAL: Duration = Duration::from_secs(600);
+/// Shortest such pause. A running job changes all the time, and a search reads all intents.
+const CLEAN_PAUSE: Duration = Duration::from_secs(1);
 
 /// The bundles of a node.
 pub struct Bundles {
@@ -34,12 +36,14 @@ pub struct Bundles {
     /// Bytes of the disk that must stay free.
     floor: u64,
     received: Mutex<VecDeque<(Digest, Arc<Vec<u8>>)>>,
+    /// The stored bundles whose intents have been submitted, so that they can go as soon as no intent uses them.
+    submitted: Mutex<BTreeSet<Digest>>,
 }
 
 impl Bundles {
     /// Creates the store in a folder that only this user can read.
     pub fn new(folder: PathBuf) -> Self {
-        Self { folder, floor: 0, received: Mutex::default() }
+        Self { folder, floor: 0, received: Mutex::default(), submitted: Mutex::default() }
     }
 
     /// Keeps this number of bytes of the disk free.
@@ -62,6 +66,7 @@ impl Bundles {
                 "the disk has no room for ConfigMaps and Secrets: free some disk space, or lower storage.floor-mib";
             return Err(Refusal::new(Code::Storage, text));
         }
+        self.submitted.lock().remove(&digest);
         write_private_file(&self.path(&digest), bytes).map_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "cannot store a pod's ConfigMaps and Secrets");
             Refusal::new(Code::Storage, "this node cannot store the contents of ConfigMaps and Secrets")
@@ -77,8 +82,9 @@ impl Bundles {
     }
 
     /// Lets pods of a changed intent use their former bundles, by workload, if the values are the same. Otherwise each change
-    /// would replace them all, since every bundle has its own digest.
-    pub fn reuse(&self, before: &BTreeMap<String, Digest>, intent: &mut Intent) {
+    /// would replace them all, since every bundle has its own digest. Returns the bundles that the intent came with.
+    pub fn reuse(&self, before: &BTreeMap<String, Digest>, intent: &mut Intent) -> Vec<Digest> {
+        let uploaded = intent.bundles().map(|(_, bundle)| bundle).collect();
         let read = |digest: &Digest| Bundle::decode(&self.load(digest)?).ok();
         let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
         for Component { workload, .. } in intent.workloads.iter_mut().chain(scheduled) {
@@ -88,6 +94,7 @@ impl Bundles {
                 *new = *old;
             }
         }
+        uploaded
     }
 
     /// Keeps a received bundle in memory.
@@ -105,28 +112,60 @@ impl Bundles {
         Ok(())
     }
 
-    /// Removes the stored bundles that no intent uses, except for new ones.
-    fn clean(&self, used: &BTreeSet<Digest>) -> io::Result<()> {
+    /// Notes that an intent with these bundles has been accepted, even if it [reuses](Self::reuse) others instead.
+    pub fn mark_submitted(&self, bundles: impl IntoIterator<Item = Digest>) {
+        self.submitted.lock().extend(bundles);
+    }
+
+    /// Returns the stored bundles, each with whether it may still be waiting for its intent.
+    fn stored(&self) -> io::Result<Vec<(Digest, bool)>> {
+        let mut stored = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
             let entry = entry?;
-            let digest = entry.file_name().to_string_lossy().parse::<Digest>();
+            let Ok(digest) = entry.file_name().to_string_lossy().parse() else { continue };
             let age = entry.metadata()?.modified()?.elapsed().unwrap_or_default();
-            if digest.is_ok_and(|digest| !used.contains(&digest)) && age > UNUSED_FOR {
-                fs::remove_file(entry.path())?;
+            stored.push((digest, age <= UNUSED_FOR && !self.submitted.lock().contains(&digest)));
+        }
+        Ok(stored)
+    }
+
+    /// Removes the `stored` bundles that are neither used nor waiting.
+    fn remove_unused(&self, stored: &[(Digest, bool)], used: &BTreeSet<Digest>) -> io::Result<()> {
+        for (digest, is_waiting) in stored {
+            if used.contains(digest) {
+                self.submitted.lock().insert(*digest);
+            } else if !is_waiting {
+                fs::remove_file(self.path(digest))?;
+                self.submitted.lock().remove(digest);
             }
         }
         Ok(())
     }
 
-    /// Removes unused bundles from time to time, for ever.
+    async fn clean(&self, agent: &AgentHandle) -> io::Result<()> {
+        // In the other order, a bundle whose intent arrives in between would seem submitted and unused.
+        let stored = self.stored()?;
+        if stored.is_empty() {
+            return Ok(());
+        }
+        let Ok(used) = agent.read(|managers, _| managers.orchestrator.bundles()).await else { return Ok(()) };
+        // A crash must not bring back an intent whose bundle is gone.
+        let Ok(()) = agent.flush().await else { return Ok(()) };
+        self.remove_unused(&stored, &used)
+    }
+
+    /// Removes unused bundles whenever intents change, for ever.
     pub async fn clean_regularly(self: Arc<Self>, agent: AgentHandle) {
-        while let Ok(used) = agent.read(|managers, _| managers.orchestrator.bundles()).await {
-            if let Err(error) = self.clean(&used)
+        loop {
+            let mut changes = agent.watch();
+            if let Err(error) = self.clean(&agent).await
                 && error.kind() != io::ErrorKind::NotFound
             {
                 tracing::warn!(%error, "cannot remove unused ConfigMaps and Secrets");
             }
-            tokio::time::sleep(CLEAN_INTERVAL).await;
+            // Missed changes count as a change.
+            let _ = tokio::time::timeout(CLEAN_INTERVAL, changes.recv()).await;
+            tokio::time::sleep(CLEAN_PAUSE).await;
         }
     }
 
@@ -198,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_bundle_is_found_by_its_digest_and_only_unused_ones_are_removed() {
+    fn stored_bundle_is_found_by_its_digest_and_an_old_unused_one_is_removed() {
         let root = tempfile::tempdir().unwrap();
         let bundles = Bundles::new(root.path().join("bundles"));
         let bytes = Bundle::new([1; 32], [b"secret".to_vec()]).encode();
@@ -207,10 +246,25 @@ mod tests {
         assert_eq!(bundles.put(b"noise").unwrap_err().code(), Code::Malformed);
         let old = std::time::SystemTime::UNIX_EPOCH;
         fs::File::open(bundles.path(&digest)).unwrap().set_modified(old).unwrap();
-        bundles.clean(&BTreeSet::from([digest])).unwrap();
-        assert!(bundles.load(&digest).is_some());
-        bundles.clean(&BTreeSet::new()).unwrap();
+        clean(&bundles, &[]);
         assert!(bundles.load(&digest).is_none());
+    }
+
+    #[test]
+    fn a_new_bundle_waits_for_its_intent_and_goes_with_it() {
+        let root = tempfile::tempdir().unwrap();
+        let bundles = Bundles::new(root.path().join("bundles"));
+        let digest = bundles.put(&Bundle::new([1; 32], [b"secret".to_vec()]).encode()).unwrap();
+        clean(&bundles, &[]);
+        clean(&bundles, &[digest]);
+        clean(&bundles, &[digest]);
+        assert!(bundles.load(&digest).is_some());
+        clean(&bundles, &[]);
+        assert!(bundles.load(&digest).is_none());
+    }
+
+    fn clean(bundles: &Bundles, used: &[Digest]) {
+        bundles.remove_unused(&bundles.stored().unwrap(), &used.iter().copied().collect()).unwrap();
     }
 
     #[test]

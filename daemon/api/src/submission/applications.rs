@@ -77,7 +77,7 @@ pub(crate) async fn run(
         Destination::Live(id, name) => {
             intent.name = name;
             let bundles = state.0.agent.read(move |managers, _| managers.orchestrator.bundles_of(&id)).await?;
-            state.0.bundles.reuse(&bundles, &mut intent);
+            let uploaded = state.0.bundles.reuse(&bundles, &mut intent);
             let new = intent.clone();
             let is_same = move |managers: &Managers, _| {
                 managers.orchestrator.is_submitted(&id, &new)
@@ -86,6 +86,7 @@ pub(crate) async fn run(
             let outcome = if state.0.agent.read(is_same).await? { "unchanged" } else { "changed" };
             // An unchanged intent may know more of its images.
             submission::update(state, id, intent.clone(), deletes_data).await?;
+            state.0.bundles.mark_submitted(uploaded);
             (id, outcome)
         }
     };

@@ -71,13 +71,14 @@ pub(crate) async fn update(
     let mut intent = posted_intent::read(&state, body.intent).await?;
     check_images(&state, &intent).await?;
     let before = state.0.agent.read(move |managers, _| managers.orchestrator.bundles_of(&id)).await?;
-    state.0.bundles.reuse(&before, &mut intent);
+    let uploaded = state.0.bundles.reuse(&before, &mut intent);
     let notes = survey::retention_notices(&state, &intent).await?;
     let name = Some(intent.name.clone());
     let read_job =
         || state.0.agent.read(move |managers, _| Some(managers.orchestrator.definition(&id)?.job()?.0.clone()));
     let earlier_job = read_job().await?;
     super::update(&state, id, intent, query.delete_data).await?;
+    state.0.bundles.mark_submitted(uploaded);
     if read_job().await? != earlier_job
         && let Some(surroundings) = &state.0.surroundings
     {
