@@ -70,6 +70,7 @@ mod registry;
 mod relay_failover;
 mod replicas;
 mod rights;
+mod secret_markers;
 mod secrets;
 mod sending;
 mod service_names;
