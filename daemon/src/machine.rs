@@ -196,7 +196,7 @@ async fn start_transport(
     settings.listened = listening::last(&data.listened());
     settings.proxy = proxy::from_environment();
     settings.hole_punching = config.announce.then_some(Reach::World);
-    let is_open = config.announce && listening::is_on_all_of_ip4(&config.listen);
+    let is_open = config.listens_for_other_machines();
     settings.map_ports = is_open && config.transport.map_ports;
     let (handle, events) = transport::start(settings).await?;
     let addresses = handle.listening().await;

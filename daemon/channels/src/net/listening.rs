@@ -70,11 +70,6 @@ pub fn is_https_free() -> bool {
     !TcpListener::bind((Ipv4Addr::UNSPECIFIED, 443)).is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
 }
 
-/// Returns whether the configured addresses include all IPv4 addresses of the machine.
-pub fn is_on_all_of_ip4(configured: &[String]) -> bool {
-    configured.iter().any(|address| ip_of(address) == Some(Ipv4Addr::UNSPECIFIED.into()))
-}
-
 /// Returns whether other networks could reach this node at [`HTTPS`], and it doesn't listen there yet.
 pub fn lacks_https(listening: &[String], external: &[String]) -> bool {
     let is_https = |address: &String| address.ends_with("/tcp/443");
