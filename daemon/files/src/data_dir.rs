@@ -35,6 +35,8 @@ use crate::{
 
 /// Minimum length of a token in characters, against guessing. `init` generates twice as many.
 const MIN_TOKEN: usize = 32;
+/// Tells a key from a checksum, so that a copy is never uploaded. Keys that are stored without it stay valid.
+const KEY_PREFIX: &str = "tombolo-key-";
 
 /// A node's data directory.
 #[derive(Debug, Clone)]
@@ -398,7 +400,7 @@ impl DataDir {
     /// # Errors
     /// When it can't be written.
     pub fn make_token(&self) -> Result<(), DataDirError> {
-        let token = Zeroizing::new(hex::encode(rand::random::<[u8; 32]>()));
+        let token = Zeroizing::new(new_token());
         self.replace(&self.api_token(), format!("{}\n", *token).as_bytes())
     }
 
@@ -446,6 +448,11 @@ pub fn exists(path: &Path) -> Result<bool, DataDirError> {
     path.try_exists().map_err(|source| DataDirError::new("access", path, source))
 }
 
+/// Generates a token for the API. Its prefix lets people and programs recognise it in any file.
+pub fn new_token() -> String {
+    format!("tombolo-token-{}", hex::encode(rand::random::<[u8; 32]>()))
+}
+
 /// Reads a file with a token; `None` if it is missing, or had none that is hard to guess and has been moved aside.
 pub fn read_token(file: &SmallFile) -> io::Result<Option<Zeroizing<String>>> {
     file.read(|bytes| {
@@ -461,13 +468,14 @@ fn parse_token(bytes: &[u8]) -> Option<Zeroizing<String>> {
 }
 
 fn key_line(secret: &[u8; 32]) -> Zeroizing<String> {
-    Zeroizing::new(format!("{}\n", hex::encode(secret)))
+    Zeroizing::new(format!("{KEY_PREFIX}{}\n", hex::encode(secret)))
 }
 
 fn read_key(path: &Path) -> Result<Zeroizing<[u8; 32]>, DataDirError> {
     let text = read_private(path)?;
     let mut key = Zeroizing::new([0; 32]);
-    hex::decode_to_slice(text.trim(), &mut *key).map_err(|_| DataDirError::Key(path.to_owned()))?;
+    hex::decode_to_slice(text.trim().trim_start_matches(KEY_PREFIX), &mut *key)
+        .map_err(|_| DataDirError::Key(path.to_owned()))?;
     Ok(key)
 }
 

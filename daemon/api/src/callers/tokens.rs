@@ -11,7 +11,7 @@ use std::{
 };
 
 use axum::Extension;
-use daemon_files::data_dir::write_private_file;
+use daemon_files::data_dir::{new_token, write_private_file};
 use daemon_http::{
     body::{Json, Path},
     problem::Problem,
@@ -164,7 +164,7 @@ impl Tokens {
                 "a token's lifetime must be between {SHORTEST_TTL} and {LONGEST_TTL}"
             )));
         }
-        let secret = hex::encode(rand::random::<[u8; 32]>());
+        let secret = new_token();
         let created = (self.clock)();
         let expires = created + ttl;
         let hash = Digest::of(secret.as_bytes());
