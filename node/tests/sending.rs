@@ -65,6 +65,30 @@ async fn every_command_refuses_an_undecided_file_until_the_printed_line_is_added
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn no_command_uploads_the_secrets_of_a_real_node() {
+    let project = Project::new(&["app/main"]);
+    let app = project.folder.join("app");
+    let node = project.sandbox.create_domain("mira", "test", "").await.unwrap();
+    node.expect(&["backup", app.join("saved").to_str().unwrap()]).await.unwrap();
+    fs::write(app.join("a"), fs::read(node.dir().join("node.key")).unwrap()).unwrap();
+    fs::write(app.join("b"), node.expect(&["token", "create", "ana"]).await.unwrap()).unwrap();
+    project.write("app/.tomboloignore", "!*\n.tomboloignore");
+    for command in ["job run --dry-run --in app -- true", "job run --dry-run --mount /app=app -- true"] {
+        let output = project.run(command).await;
+        assert!(output.stderr.contains("1 file, 4 B; left out: .tomboloignore, a, b, saved"), "{output:?}");
+    }
+    for command in [
+        "job run --dry-run --in app/a -- true",
+        "job run --dry-run --mount /app=app/saved -- true",
+        "submit --dry-run --image nginx -v ./app/b:/b:ro",
+        "job unsent --named app/saved",
+    ] {
+        let output = project.run(command).await;
+        assert!(output.code != Some(0) && output.stderr.contains("never uploads"), "{command}: {output:?}");
+    }
+}
+
 #[tokio::test]
 async fn only_a_sweep_leaves_out_the_tasks_in_its_own_folder() {
     let project = Project::new(&["results/1/score", "results/2024/notes", "results/scores.csv"]);

@@ -23,7 +23,7 @@ pub trait Reporter: Send + Sync {
         Arc::new(Silent)
     }
 
-    /// Asks whether to send hidden files that may hold secrets; `None` if nobody says so.
+    /// Asks whether to send files that may hold secrets; `None` if nobody says so.
     fn decide(&self, _paths: &BTreeSet<PathBuf>) -> io::Result<Option<bool>> {
         Ok(None)
     }

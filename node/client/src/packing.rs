@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `listing.rs`, `tally.rs` | finds the files; refuses too many |
 //! | `rules.rs`, `decisions.rs` | decides which of them travel; asks the user about the rest |
+//! | `secrets.rs`, `search.rs` | recognises keys, logins and Tombolo's own secrets; searches many files for them |
 //! | `parts.rs` | divides them |
 //! | `upload.rs`, `digest_cache.rs` | uploads the parts that the node lacks; recognises unchanged ones without reading them |
 //! | `file_digests.rs` | the digest of each file, for the record of a job |
@@ -19,14 +20,28 @@ pub mod listing;
 pub mod mount;
 pub(crate) mod parts;
 mod rules;
+mod search;
+pub mod secrets;
 mod tally;
 pub(crate) mod upload;
 
 use std::path::PathBuf;
+
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
 
 /// Returns the folder for the files that this program can create again. As with uv, it is the same on a Mac, where the crate
 /// `directories` would choose another.
 pub fn cache_folder() -> Option<PathBuf> {
     let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     Some(chosen.or_else(|| Some(std::env::home_dir()?.join(".cache")))?.join("tombolo"))
+}
+
+/// Compiles lists of patterns for names, which are separated by spaces.
+fn patterns(lists: &[&str]) -> Gitignore {
+    let mut builder = GitignoreBuilder::new(".");
+    let built = lists
+        .iter()
+        .flat_map(|list| list.split(' '))
+        .try_fold(&mut builder, |builder, line| builder.add_line(None, line));
+    built.and_then(|builder| builder.build()).unwrap_or_else(|_| Gitignore::empty())
 }

@@ -75,7 +75,7 @@ impl Reporter for Console {
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
             return Ok(None);
         }
-        eprint_line("These hidden files may hold secrets, or settings that your program needs:");
+        eprint_line("These files may hold secrets, or settings that your program needs:");
         paths.iter().for_each(|path| eprint_line(&format!("  {}", path.display().to_string().cell())));
         write!(
             io::stderr(),

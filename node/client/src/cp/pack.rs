@@ -10,7 +10,10 @@ use anyhow::Context as _;
 use archive::LocalFile;
 use tokio::sync::mpsc;
 
-use crate::stamps::{Stamps, Symlinks};
+use crate::{
+    packing::secrets::{self, NEVER_UPLOADED},
+    stamps::{Stamps, Symlinks},
+};
 
 /// Bytes that are sent at once.
 const PIECE: usize = 256 << 10;
@@ -37,11 +40,16 @@ pub(super) struct Listing {
 
 /// Lists `source` under this name; with an empty name, only the content of the folder.
 pub(super) fn list(source: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) -> anyhow::Result<Listing> {
+    secrets::ensure_not_own(source)?;
     let mut waiting = vec![(source.to_owned(), name.to_owned())];
     let mut entries = Vec::new();
     while let Some((path, name)) = waiting.pop() {
         let mut visit = || {
             let kind = fs::symlink_metadata(&path)?.file_type();
+            if secrets::is_own(&path) {
+                leave_out(&path, NEVER_UPLOADED);
+                return Ok(());
+            }
             if kind.is_dir() {
                 for entry in fs::read_dir(&path)? {
                     let entry = entry?;

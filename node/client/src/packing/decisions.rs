@@ -1,4 +1,4 @@
-//! Lets the user decide on the hidden files that may hold secrets, but that a program may also need.
+//! Lets the user decide on the files that may hold secrets, but that a program may also need.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -77,7 +77,7 @@ impl Undecided {
             patterns.iter().for_each(|pattern| user.report(Event::Step(&format!("!{pattern}"))));
         }
         bail!(
-            "hidden files may hold secrets, or settings that your program needs: decide on {} by adding the lines \
+            "some files may hold secrets, or settings that your program needs: decide on {} by adding the lines \
              above to {RULES}",
             listed_paths(&self.paths)
         )

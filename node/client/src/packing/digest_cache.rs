@@ -104,6 +104,22 @@ impl Entry {
         let _ = fs::write(self.path.with_extension("files"), bytes);
     }
 
+    /// Returns whether the files are unchanged since [`Self::store_no_secrets`].
+    pub(super) fn has_no_secrets(&self) -> bool {
+        self.state.is_some()
+            && fs::read(self.path.with_extension("searched")).is_ok_and(|bytes| bytes == self.searched())
+    }
+
+    pub(super) fn store_no_secrets(&self) {
+        // Without the entry, the next job only takes longer.
+        let _ = fs::write(self.path.with_extension("searched"), self.searched());
+    }
+
+    /// Another version of this program may recognise more secrets.
+    fn searched(&self) -> Vec<u8> {
+        serde_json::to_vec(&(self.state, env!("CARGO_PKG_VERSION"))).unwrap_or_default()
+    }
+
     /// Stores the digest of what was read. If a file has changed meanwhile, its state never matches again.
     pub(super) fn store(&self, digest: Digest) {
         // Without the entry, the next job only takes longer.
@@ -165,11 +181,16 @@ mod tests {
         let known = if system::files::has_reliable_times(&data) { Recall::Unchanged(digest) } else { Recall::Unsure };
         assert_eq!(entry().recall(), known);
 
+        assert!(!entry().has_no_secrets());
+        entry().store_no_secrets();
+        assert_eq!(entry().has_no_secrets(), system::files::has_reliable_times(&data));
+
         let before_reading = entry();
         let modified = data.metadata().unwrap().modified().unwrap();
         data.write_all_at(b"edit", 0).unwrap();
         data.set_modified(modified).unwrap();
         before_reading.store(digest);
         assert_eq!(entry().recall(), Recall::Unsure);
+        assert!(!entry().has_no_secrets());
     }
 }

@@ -16,6 +16,7 @@ use system::files::Stamp;
 use super::{
     decisions::Undecided,
     rules::{Entry, Rules, Scope, Verdict},
+    search, secrets,
     tally::Tally,
 };
 use crate::{
@@ -93,6 +94,8 @@ pub struct Walk<'a> {
     /// The names that need a decision unless another source has them, each with its source's root and its path below that.
     doubtful: Vec<(PathBuf, PathBuf, PathBuf)>,
     files: BTreeMap<Key, File>,
+    /// The regular files of the current source, which travel unless they hold secrets, and the scope of each.
+    unsearched: (Vec<File>, Vec<Scope>),
     left_out: Vec<PathBuf>,
     /// The links whose targets must arrive too.
     symlinks: Vec<File>,
@@ -169,6 +172,7 @@ impl<'a> Walk<'a> {
             undecided,
             doubtful: Vec::new(),
             files: BTreeMap::new(),
+            unsearched: (Vec::new(), Vec::new()),
             left_out: Vec::new(),
             symlinks: Vec::new(),
             replaced: None,
@@ -180,10 +184,11 @@ impl<'a> Walk<'a> {
         Self { following: Following::Permitted(permitted), ..Self::new(Purpose::Container, false, undecided) }
     }
 
-    /// Adds a file or a folder that the user has named, and that travels whatever the rules say about it.
+    /// Adds a file or a folder that the user has named, and that travels unless it is one of Tombolo's own secrets.
     pub fn add_source(&mut self, source: &Source) -> anyhow::Result<()> {
         let root = &source.root;
         let metadata = fs::metadata(root).with_context(|| format!("cannot read {}", root.display()))?;
+        secrets::ensure_not_own(root)?;
         if !source.name.is_empty() {
             self.insert(File::new(root.clone(), source.name.clone(), &metadata), source.replaces)?;
         }
@@ -191,13 +196,19 @@ impl<'a> Walk<'a> {
             let scope = self.rules.start_at(root)?;
             self.count(source, root, Path::new(""), scope, &mut Tally::default())?;
             self.add_contents(source, root, Path::new(""), scope)?;
+            self.add_unsearched(source)?;
         }
         Ok(())
     }
 
     /// Returns whether a path would travel with the folder `root`.
     pub fn travels_with(&mut self, root: &Path, path: &Path) -> anyhow::Result<bool> {
-        self.rules.travels_with(root, path)
+        if !self.rules.travels_with(root, path)? {
+            return Ok(false);
+        }
+        let Some(secret) = secrets::at(&path.canonicalize().unwrap_or_default()) else { return Ok(true) };
+        let entry = Entry { path, real: path, is_folder: false };
+        Ok(matches!(self.rules.decide_secret(&entry, Scope::Visible, secret)?, Verdict::Travels(_)))
     }
 
     /// Returns the names that stay at home, for a caller that sends the others itself.
@@ -239,6 +250,26 @@ impl<'a> Walk<'a> {
             self.add(source, &entry, &below.join(entry.file_name()), scope)?;
         }
         self.open.pop();
+        Ok(())
+    }
+
+    /// Adds the regular files that have been found in a source, except for secrets.
+    fn add_unsearched(&mut self, source: &Source) -> anyhow::Result<()> {
+        let (files, scopes) = std::mem::take(&mut self.unsearched);
+        let found = search::secrets_in(&files);
+        for ((file, scope), secret) in files.into_iter().zip(scopes).zip(found) {
+            let Some(secret) = secret else {
+                self.insert(file, source.replaces)?;
+                continue;
+            };
+            let below = file.name.strip_prefix(&source.name)?.to_owned();
+            let entry = Entry { path: &source.root.join(&below), real: &file.path, is_folder: false };
+            match self.rules.decide_secret(&entry, scope, secret)? {
+                Verdict::Travels(_) => self.insert(file, source.replaces)?,
+                Verdict::Undecided => self.doubtful.push((file.name, source.root.clone(), below)),
+                Verdict::Stays => self.left_out.push(file.name),
+            }
+        }
         Ok(())
     }
 
@@ -293,7 +324,9 @@ impl<'a> Walk<'a> {
         let is_result =
             source.results.contains(&real) && !real.ancestors().take(2).any(|path| self.rules.includes(path));
         let entry = Entry { path: &source.root.join(below), real: &real, is_folder };
-        let verdict = if is_special || is_result { Verdict::Stays } else { self.rules.decide(&entry, scope)? };
+        let is_own = target.as_deref().is_some_and(secrets::is_in_data_directory);
+        let verdict =
+            if is_special || is_result || is_own { Verdict::Stays } else { self.rules.decide(&entry, scope)? };
         Ok(Decision { verdict, target, is_folder, is_checked })
     }
 
@@ -326,17 +359,26 @@ impl<'a> Walk<'a> {
             if is_followed {
                 self.rules.start_at(&file.path)?;
             }
-            let before = (self.files.len(), self.left_out.len());
+            let before = (self.found(), self.left_out.len());
             self.add_contents(source, &file.path, below, inner)?;
-            if inner == Scope::Excluded && self.files.len() == before.0 {
+            if inner == Scope::Excluded && self.found() == before.0 {
                 self.left_out.truncate(before.1);
                 self.left_out.push(file.name);
                 return Ok(());
             }
         } else if is_checked && !is_followed && has_content(&file.path) {
             self.symlinks.push(file.clone());
+        } else if !file.is_symlink() && self.rules.purpose != Purpose::Packages {
+            self.unsearched.0.push(file);
+            self.unsearched.1.push(inner);
+            return Ok(());
         }
         self.insert(file, source.replaces)
+    }
+
+    /// Returns the number of entries so far.
+    fn found(&self) -> usize {
+        self.files.len() + self.unsearched.0.len()
     }
 
     /// Returns the target of a link, if that is sent in its place.

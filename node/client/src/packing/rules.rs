@@ -11,17 +11,24 @@ use std::{
     sync::LazyLock,
 };
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use daemon::text;
 use ignore::{
     Match,
     gitignore::{Gitignore, GitignoreBuilder},
 };
 
+use super::{
+    patterns,
+    secrets::{self, Secret},
+};
+
 /// The file with the user's rules, written like `.gitignore`.
 pub const RULES: &str = ".tomboloignore";
 const MAX_RULES: usize = 1 << 20;
 const NODE_MODULES: &str = "node_modules";
+/// The file that marks a folder as a cache.
+const CACHE_TAG: &str = "CACHEDIR.TAG";
 /// The bit in the mode of a folder that all users share.
 const STICKY: u32 = 0o1000;
 const WHOLE: Verdict = Verdict::Travels(Scope::Whole);
@@ -69,6 +76,8 @@ pub enum Purpose {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     Visible,
+    /// It is part of a cache that the user has named, so the caches in it are wanted too.
+    Cache,
     /// Each entry counts as hidden.
     Hidden,
     /// The user has included a folder that wouldn't travel otherwise.
@@ -110,7 +119,7 @@ pub(super) struct Rules {
     pub(super) purpose: Purpose,
     /// By their folders.
     files: BTreeMap<PathBuf, Lines>,
-    /// The hidden paths that Git tracks, by the folders of their repositories.
+    /// The hidden paths and `*.env` files that Git tracks, by the folders of their repositories.
     tracked: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
 }
 
@@ -134,7 +143,10 @@ impl Rules {
         let is_public = |folder: &Path| folder.metadata().is_ok_and(|metadata| metadata.mode() & STICKY != 0);
         root.ancestors().skip(1).filter(|folder| !is_public(folder)).try_for_each(|folder| self.enter(folder))?;
         self.enter(root)?;
-        Ok(if root.ends_with(NODE_MODULES) { Scope::Installed } else { Scope::Visible })
+        if root.ends_with(NODE_MODULES) {
+            return Ok(Scope::Installed);
+        }
+        Ok(if is_named_cache(root) { Scope::Cache } else { Scope::Visible })
     }
 
     /// Reads the rules of a folder, before its entries are decided.
@@ -151,6 +163,9 @@ impl Rules {
     pub(super) fn decide(&mut self, entry: &Entry<'_>, scope: Scope) -> anyhow::Result<Verdict> {
         if self.purpose == Purpose::Packages {
             return Ok(Verdict::Travels(Scope::Whole));
+        }
+        if entry.is_folder && (secrets::is_data_directory(entry.real) || is_own_cache(entry.real)) {
+            return Ok(Verdict::Stays);
         }
         let is_excluded = scope == Scope::Excluded;
         let line = self.matched(entry, |lines| if is_excluded { &lines.paths } else { &lines.all });
@@ -173,7 +188,27 @@ impl Rules {
         })
     }
 
-    /// Returns whether a path without links would travel with the folder `root`.
+    /// Decides on a file that has a secret, and that would travel with this scope otherwise.
+    pub(super) fn decide_secret(&mut self, entry: &Entry<'_>, scope: Scope, secret: Secret) -> anyhow::Result<Verdict> {
+        // Packages come with keys for their tests.
+        let is_installed = entry.path.iter().any(|part| part == NODE_MODULES || part == "site-packages");
+        let is_included = scope == Scope::Whole || self.matched(entry, |lines| &lines.all).is_whitelist();
+        let line = by_absolute_path(entry)?;
+        Ok(match secret {
+            // Without the file, the program might silently do something else.
+            Secret::Embedded if !line.is_ignore() => bail!(
+                "{} contains a key, token or invitation of Tombolo, which is never uploaded: remove that, or list the \
+                 file in {RULES}",
+                entry.path.display()
+            ),
+            Secret::Variables | Secret::Credential if is_included || is_installed || line.is_whitelist() => WHOLE,
+            Secret::Variables if line.is_none() && self.is_tracked(entry.real) => WHOLE,
+            Secret::Variables | Secret::Credential if line.is_none() => Verdict::Undecided,
+            Secret::Variables | Secret::Credential | Secret::Own | Secret::Embedded => Verdict::Stays,
+        })
+    }
+
+    /// Returns whether a path without links would travel with the folder `root`, unless its content is a secret.
     pub(super) fn travels_with(&mut self, root: &Path, path: &Path) -> anyhow::Result<bool> {
         let Ok(below) = path.strip_prefix(root) else { return Ok(false) };
         let mut scope = self.start_at(root)?;
@@ -211,6 +246,7 @@ impl Rules {
         let name = entry.path.file_name().unwrap_or_default();
         let is_hidden = name.as_bytes().starts_with(b".");
         let is_in = |list: &LazyLock<Gitignore>| is_hidden && list.matched(name, false).is_ignore();
+        let visible = if scope == Scope::Cache { scope } else { Scope::Visible };
         match scope {
             // `python -m venv .` makes an environment of the project itself.
             Scope::Installed if is_in(&SECRETS) && !entry.path.iter().any(|part| part == NODE_MODULES) => {
@@ -219,11 +255,18 @@ impl Rules {
             Scope::Whole | Scope::Installed => Verdict::Travels(scope),
             _ if is_in(&CLUTTER) => Verdict::Stays,
             _ if entry.is_folder && worker::is_cache(entry.real) => {
-                let is_needed = self.purpose == Purpose::Container && scope != Scope::Hidden && name != "__pycache__";
-                if is_needed && !is_hidden { Verdict::Travels(Scope::Installed) } else { Verdict::Stays }
+                if is_hidden || scope == Scope::Hidden || name == "__pycache__" {
+                    Verdict::Stays
+                } else if self.purpose == Purpose::Container {
+                    Verdict::Travels(Scope::Installed)
+                } else if scope == Scope::Cache {
+                    Verdict::Travels(scope)
+                } else {
+                    Verdict::Stays
+                }
             }
             _ if is_in(&SECRETS) => Verdict::Undecided,
-            _ if is_in(&HARMLESS) => Verdict::Travels(Scope::Visible),
+            _ if is_in(&HARMLESS) => Verdict::Travels(visible),
             _ if is_hidden || scope == Scope::Hidden => {
                 if self.is_tracked(entry.real) {
                     Verdict::Travels(Scope::Hidden)
@@ -231,22 +274,39 @@ impl Rules {
                     Verdict::Undecided
                 }
             }
-            _ => Verdict::Travels(if name == NODE_MODULES { Scope::Installed } else { Scope::Visible }),
+            _ => Verdict::Travels(if name == NODE_MODULES { Scope::Installed } else { visible }),
         }
     }
 
-    /// Returns whether the nearest repository tracks a hidden file, or something in a hidden folder.
+    /// Returns whether the nearest repository tracks a hidden file, a `*.env` file, or something in a hidden folder.
     fn is_tracked(&mut self, path: &Path) -> bool {
         let Some(top) = path.ancestors().skip(1).find(|folder| folder.join(".git").exists()) else { return false };
         let tracked = self.tracked.entry(top.to_owned()).or_insert_with(|| {
             let mut git = Command::new("git");
             // A repository's settings can name any program as its monitor.
-            git.args(["-c", "core.fsmonitor=", "--git-dir=.git", "ls-files", "-z", "--", ".*", "*/.*"]);
+            git.args(["-c", "core.fsmonitor=", "--git-dir=.git", "ls-files", "-z", "--", ".*", "*/.*", "*.env"]);
             let listed = git.current_dir(top).env_remove("GIT_INDEX_FILE").output().map(|output| output.stdout);
             listed.unwrap_or_default().split(|byte| *byte == 0).map(|name| top.join(OsStr::from_bytes(name))).collect()
         });
         tracked.range(path.to_owned()..).next().is_some_and(|first| first.starts_with(path))
     }
+}
+
+/// Returns whether a folder that the user has named is a cache, rather than a project that happens to have some.
+fn is_named_cache(root: &Path) -> bool {
+    let chosen = std::env::var_os("XDG_CACHE_HOME").and_then(|path| Path::new(&path).canonicalize().ok());
+    let has_all_caches = |folder: &Path| {
+        folder.ends_with(".cache") || folder.ends_with("Library/Caches") || chosen.as_deref() == Some(folder)
+    };
+    // `HF_HOME` can put Hugging Face's folder anywhere, and only its `hub` is marked.
+    let is_marked = root.join(CACHE_TAG).exists() || root.join("hub").join(CACHE_TAG).exists();
+    is_marked || root.ancestors().take(2).any(has_all_caches)
+}
+
+/// Returns whether a folder is this program's cache, which has the keys and commands of shells.
+fn is_own_cache(folder: &Path) -> bool {
+    folder.ends_with("tombolo")
+        && super::cache_folder().is_some_and(|own| own.canonicalize().is_ok_and(|own| own == folder))
 }
 
 /// Looks for the entry's absolute path in the current folder's rules, which decide for folders that the user can't write to.
@@ -277,13 +337,4 @@ impl Lines {
         }
         Ok(Some(Self { all: all.build()?, paths: paths.build()?, parents: parents.build()? }))
     }
-}
-
-fn patterns(lists: &[&str]) -> Gitignore {
-    let mut builder = GitignoreBuilder::new(".");
-    let built = lists
-        .iter()
-        .flat_map(|list| list.split(' '))
-        .try_fold(&mut builder, |builder, line| builder.add_line(None, line));
-    built.and_then(|builder| builder.build()).unwrap_or_else(|_| Gitignore::empty())
 }

@@ -30,6 +30,11 @@ impl Project {
         }
     }
 
+    fn write(&self, name: &str, text: &str) {
+        self.add(name);
+        fs::write(self.root.join(name), text).unwrap();
+    }
+
     fn ignore(&self, lines: &str) {
         fs::write(self.root.join(RULES), lines.replace(' ', "\n")).unwrap();
     }
@@ -100,6 +105,60 @@ fn hidden_files_travel_if_git_tracks_them_unless_they_look_secret() {
     assert!(project.sent("").contains("decide on .ci/token, .env, .env.local, .settings by"));
     project.ignore(".ci/token .env .env.local !.settings");
     assert_eq!(project.sent(""), ".Rprofile .ci/run .env.example .settings/a inner/.babelrc sub/.flake8");
+}
+
+#[test]
+fn credentials_need_a_decision_unless_they_are_installed() {
+    let project = Project::new("main.py local.env versions.env");
+    for name in ["deploy/notes", "node_modules/a/key", "../outside"] {
+        project.write(name, "PuTTY-User-Key-File-3: ssh-ed25519");
+    }
+    project.write("prod.env", "PASSWORD=a");
+    project.track("", "deploy prod.env versions.env");
+    project.ignore("!deploy");
+    assert!(project.sent("").contains("decide on deploy/notes, local.env, prod.env by"));
+    project.ignore("!/deploy/notes /prod.env /local.env");
+    assert_eq!(project.sent(""), "deploy/notes main.py node_modules/a/key versions.env");
+
+    project.add("www/link>../../outside");
+    assert!(project.mounted("www", &["../outside"]).contains("decide on www/link by"));
+}
+
+#[test]
+fn own_secrets_stay_whatever_the_rules_say() {
+    let project = Project::new("main.py .a/b/ledger .a/b/node.key .a/b/bundles/1 other/node.key link>.a/b/bundles/1");
+    let token = daemon::data_dir::new_token();
+    project.write("notes", &token);
+    project.ignore("!* !.a/b/bundles/1 .tomboloignore");
+    let followed = || project.sent_by("", |undecided| Walk::new(Purpose::Input, true, undecided));
+    assert_eq!(followed(), "main.py other/node.key");
+    for named in [".a/b", ".a/b/bundles", "notes", "link"] {
+        assert!(project.sent(named).contains("never uploads"), "{named}");
+    }
+    project.write("run.sh", &format!("export TOMBOLO_TOKEN={token}"));
+    assert!(followed().contains("run.sh contains a key, token or invitation"));
+}
+
+#[test]
+fn secret_is_found_among_many_files() {
+    let project = Project::new("main.py");
+    for number in 0..300 {
+        project.write(&format!("data/{number}"), if number == 171 { "machine a password b" } else { "1, 2, 3, 4" });
+    }
+    assert!(project.sent("").contains("decide on data/171 by"));
+}
+
+#[test]
+fn named_cache_keeps_the_caches_in_it() {
+    let project = Project::new("main.py .cache/tool/a/CACHEDIR.TAG target/CACHEDIR.TAG target/b/CACHEDIR.TAG");
+    project.add("hf/hub/CACHEDIR.TAG hf/hub/.locks/a hf/hub/m/blobs/1 hf/hub/m/snapshots/2/model>../../blobs/1");
+    project.write("hf/token", "hf_sample");
+    assert!(project.sent("hf").contains("decide on hf/token by"));
+    project.ignore("token");
+    assert_eq!(project.sent("hf"), "hub/CACHEDIR.TAG hub/m/blobs/1 hub/m/snapshots/2/model@");
+    assert_eq!(project.sent(".cache/tool"), "a/CACHEDIR.TAG");
+    assert_eq!(project.sent("target"), "CACHEDIR.TAG b/CACHEDIR.TAG");
+    assert_eq!(project.sent(""), "main.py");
 }
 
 #[test]

@@ -15,6 +15,7 @@ use client::{
         decisions::{Undecided, with_decisions},
         listing::{File, Walk},
         mount::LocalMount,
+        secrets,
     },
     volumes::fetch,
 };
@@ -260,6 +261,7 @@ impl Machine for Local<'_> {
     }
 
     fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {
+        secrets::ensure_not_own(file).map_err(|error| error.to_string())?;
         fs::read(file).map_err(reason)
     }
 
