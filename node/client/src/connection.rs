@@ -158,6 +158,10 @@ impl Client {
         self.reporter.report(Event::Note(text));
     }
 
+    pub(crate) fn job_note(&self, name: &str, text: &str) {
+        self.reporter.report(Event::Job { name, text });
+    }
+
     pub fn warn(&self, text: &str) {
         self.reporter.report(Event::Warning(text));
     }

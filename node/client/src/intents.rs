@@ -1,75 +1,22 @@
-//! Submits intents, and waits for their changes.
+//! Finds intents by their names, and waits for their changes.
 
 use std::time::Duration;
 
 use anyhow::bail;
 use daemon::{
-    api::schema::{ApiError, ApplicationBody, Intent, Phase, SubmitBody},
+    api::schema::{ApiError, Intent, Phase, SubmitBody},
     clock::Stopwatch,
-    documents::Origin,
 };
 use kernel::{IntentId, Span};
-use orchestrator::intent::full_name;
-use rear_proto::{Code, user::UserName};
-use serde_json::Value;
+use rear_proto::Code;
 
 use crate::{
     Client,
-    local_images::Replaces,
     routes::{self, Route},
 };
 
 /// The longest time for which a request lets the daemon wait for a change.
 const LONG_POLL: Duration = Duration::from_secs(5);
-
-/// What a submission may do besides starting a new workload.
-#[derive(Debug, Default)]
-pub struct Submission {
-    /// Whether it updates the live workload of the same name.
-    pub replaces: bool,
-    /// Whether it updates that workload even if data must be deleted.
-    pub deletes_data: bool,
-    /// The backup that fills the volumes, and the user who has it.
-    pub backup: Option<u64>,
-    pub user: Option<UserName>,
-    /// The existing contract on which the workload runs.
-    pub contract: Option<String>,
-}
-
-impl Submission {
-    /// Returns the live intent that it changes.
-    pub fn replaces(&self, origin: &Origin) -> Replaces {
-        match origin {
-            _ if self.contract.is_some() || self.user.is_some() => Replaces::Nothing,
-            Origin::Application { names } => names.clone().map_or(Replaces::SameName, Replaces::OneOf),
-            Origin::Intent | Origin::Job { .. } if self.replaces || self.deletes_data => Replaces::SameName,
-            Origin::Intent | Origin::Job { .. } => Replaces::Nothing,
-        }
-    }
-
-    /// Submits an intent whose files the node has, and returns the daemon's response.
-    pub async fn send(&self, client: &Client, intent: &orchestrator::Intent, origin: &Origin) -> anyhow::Result<Value> {
-        let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: self.contract.clone() };
-        if let Some(number) = self.backup {
-            return client.post(routes::backup(full_name(&intent.name, self.user), number), &body).await;
-        }
-        let deletes_data = self.deletes_data.then_some(true);
-        match (origin, &self.contract) {
-            (Origin::Application { names }, None) => {
-                let body = ApplicationBody { intent: body.intent, names: names.clone() };
-                client.post(routes::applications().with_optional("deleteData", deletes_data), &body).await
-            }
-            (Origin::Intent | Origin::Job { .. }, None)
-                if (self.replaces || self.deletes_data) && is_taken(client, &intent.name).await? =>
-            {
-                client.put(routes::intent(&intent.name).with_optional("deleteData", deletes_data), &body).await
-            }
-            (Origin::Intent | Origin::Job { .. } | Origin::Application { .. }, _) => {
-                client.post(routes::intents().with_optional("deleteData", deletes_data), &body).await
-            }
-        }
-    }
-}
 
 /// Returns the intents of this name.
 pub async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `input.rs`, `packing.rs` | finds the files that travel; uploads them |
 //! | `values.rs`, `columns.rs`, `placeholders.rs` | the values of the tasks; tables of them; their places in the command |
+//! | `defaults.rs` | the name and the image of a job whose user names none |
+//! | `mounts.rs`, `packages.rs`, `tools.rs` | its mounts; the packages of its project; the usual programs of a shell |
 //! | `after.rs` | the jobs that a job waits for |
 //! | `scattering.rs` | the files that only single tasks get |
 //! | `record.rs`, `repetition.rs` | describes a job for its record; reads a record as a job to run again |
@@ -15,9 +17,12 @@
 pub mod after;
 mod claim;
 mod columns;
+pub mod defaults;
 pub mod follow;
 pub mod input;
+pub mod mounts;
 mod output;
+pub(crate) mod packages;
 pub mod packing;
 mod placeholders;
 pub mod record;
@@ -26,6 +31,7 @@ pub mod repetition;
 mod results;
 pub mod scattering;
 pub mod stored;
+pub(crate) mod tools;
 mod transcript;
 mod unpacking;
 mod values;

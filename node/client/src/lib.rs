@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `connection.rs`, `routes.rs` | sends requests to a daemon; the routes of its API, with their types |
 //! | `events.rs`, `wait.rs`, `error.rs` | progress; waiting; the errors that callers tell apart |
-//! | `intents.rs` | submits workloads, and waits for their changes |
+//! | `submission.rs` | plans and submits every kind of workload |
+//! | `intents.rs` | finds workloads, and waits for their changes |
 //! | `handover.rs` | chooses the node that looks after a job: this one, or its lab's |
 //! | `packing.rs`, `stamps.rs` | finds the files of inputs and mounts, and uploads them; notices their changes |
 //! | `packages.rs`, `local_images.rs`, `logins.rs` | the packages, images and registry logins that workloads need |
@@ -30,9 +31,11 @@ pub mod packages;
 pub mod packing;
 pub mod routes;
 mod stamps;
+pub mod submission;
 pub mod text;
 pub mod volumes;
 pub mod wait;
 
 pub use connection::{Client, Endpoint, Locator, patient::PatientClient, read};
 pub use events::Reporter;
+pub use submission::Submission;

@@ -37,8 +37,9 @@ use crate::{
 pub use self::import::{Input, import};
 
 /// Whether images may come from this machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Sending {
+    #[default]
     Allowed,
     Forbidden,
 }

@@ -14,7 +14,7 @@ use self::keychain::Keychain;
 use crate::{Client, routes, text::Cell as _};
 
 /// The user's logins for registries.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Logins {
     /// Whether providers get them too.
     pub are_shared: bool,

@@ -23,6 +23,7 @@ use crate::{
 };
 
 /// What is copied to a job's working folder.
+#[derive(Debug, Clone, Default)]
 pub struct Sources {
     /// Each is `SOURCE[:PATH]`.
     pub paths: Vec<PathBuf>,

@@ -6,12 +6,9 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::api::schema::{InputBody, InputVersion, JobInput, JobOrigin, LibraryFile, RecordBody, Uploaded};
+use daemon::api::schema::{InputBody, InputVersion, JobInput, JobOrigin, LibraryFile, Uploaded};
 use kernel::{Digest, Quantity};
-use orchestrator::{
-    intent::{Intent, MAX_EARLIER_JOBS, Worker},
-    parse::JobFiles,
-};
+use orchestrator::intent::{Intent, MAX_EARLIER_JOBS, Worker};
 use tokio::task::spawn_blocking;
 use worker::values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values};
 
@@ -54,27 +51,6 @@ pub struct StoredInput {
     pub reference: Option<String>,
     /// Its description for the job's record.
     pub version: InputVersion,
-}
-
-/// Uploads the files that a document names, relative to `base`, and completes its intent. Returns the description for its record.
-pub async fn upload_for_document(
-    client: &Client,
-    intent: &mut Intent,
-    base: &Path,
-    files: &JobFiles,
-) -> anyhow::Result<RecordBody> {
-    let paths = files.sources.iter().map(|source| daemon::data_dir::home::expand(Path::new(source))).collect();
-    let sources = Sources { paths, follow_links: files.follows_links };
-    let sweep = intent.job().map(|(_, tasks)| tasks).filter(|tasks| tasks.count > 1 || !files.each.is_empty());
-    let out = sweep.and_then(|tasks| tasks.worker.as_ref()).map_or(&[][..], |worker| &worker.out);
-    let listing = sources.list(base, out, &*client.reporter)?;
-    let input = Input::read(base, &sources, listing, &files.each, intent, files.needs_storage)?;
-    let mut origin = record::new_origin(daemon::layout::program(intent), files.each.clone(), record::variables(intent));
-    input.announce(client, &intent.name, "sending");
-    let version = input.upload_for(client, intent, base, &sources, &mut origin).await?;
-    // A record only has the job's own workload, which can't run again without the others.
-    let is_alone = intent.workloads.len() == 1 && intent.uses.is_empty();
-    Ok(RecordBody { origin: is_alone.then_some(origin), input: version })
 }
 
 impl Input {
@@ -159,21 +135,30 @@ impl Input {
         Ok(Self { listing, scattered, values, has_stdin, ..Self::default() })
     }
 
+    /// Replaces the files with those of a later listing. The tasks keep their values.
+    pub fn replace_listing(&mut self, mut listing: Option<Listing>) -> anyhow::Result<()> {
+        if let Some(listing) = listing.as_mut().filter(|_| !self.scattered.is_empty()) {
+            self.scattered = scattering::take(listing, &self.values.all_paths())?;
+        }
+        self.listing = listing;
+        Ok(())
+    }
+
     /// Reads the files for the job's record, and adds the digest of standard input to `origin`. Paths are relative to `base`.
     pub async fn describe(
         &mut self,
-        client: &Client,
+        user: &dyn Reporter,
         base: &Path,
         sources: &Sources,
         origin: &mut JobOrigin,
     ) -> anyhow::Result<InputVersion> {
-        self.read_stdin(client, origin).await?;
-        self.version(&*client.reporter, base, sources, origin).await
+        self.read_stdin(user, origin).await?;
+        self.version(user, base, sources, origin).await
     }
 
-    async fn read_stdin(&mut self, client: &Client, origin: &mut JobOrigin) -> anyhow::Result<()> {
+    async fn read_stdin(&mut self, user: &dyn Reporter, origin: &mut JobOrigin) -> anyhow::Result<()> {
         if self.has_stdin && self.stdin.is_none() {
-            client.reporter.report(Event::ReadingInput);
+            user.report(Event::ReadingInput);
             let (file, digest) = spawn_blocking(save_stdin).await??;
             origin.stdin = Some(daemon::layout::digest_text(digest, file.metadata()?.len(), &origin.salt));
             self.stdin = Some(file);
@@ -240,7 +225,7 @@ impl Input {
         sources: &Sources,
         origin: &mut JobOrigin,
     ) -> anyhow::Result<StoredInput> {
-        self.read_stdin(client, origin).await?;
+        self.read_stdin(&*client.reporter, origin).await?;
         let (version, reference) = tokio::try_join!(self.version(&Silent, base, sources, origin), self.store(client))?;
         let stamps = stamps_of(self.listing.iter().flat_map(|listing| &listing.files).chain(&self.scattered));
         warn_of_changes(client, job, &spawn_blocking(move || stamps.changed()).await?);

@@ -2,25 +2,22 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `run.rs`, `defaults.rs` | makes an intent of the arguments; its name and image, unless the user names them |
-//! | `sources.rs`, `mounts.rs`, `packages.rs` | the options `--in`, `--mount` and `--packages` |
+//! | `run.rs`, `sources.rs` | the options of a job; `--in` |
+//! | `submit.rs` | has the client submit a job, and prints the outcome |
 //! | `handover.rs` | who looks after a member's jobs |
 //! | `amounts.rs` | reads sizes and durations |
 //! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
 //! | `show.rs`, `rerun.rs` | prints a job's state and record; starts a new job from a record |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | prints a job's output and its end; its state; Ctrl-C |
 //! | `screen.rs`, `redirection.rs` | filters output for terminals; rewrites output that goes to a file |
-//! | `shell.rs`, `tools.rs`, `ssh.rs` | a job that is a terminal; its usual programs; reaches it with OpenSSH |
+//! | `shell.rs`, `ssh.rs` | a job that is a terminal; reaches it with OpenSSH |
 //! | `checkpoints.rs`, `stop.rs` | lists and fetches checkpoints; stops a job |
 
 mod amounts;
 mod checkpoints;
-mod defaults;
 mod follow;
 pub(crate) mod handover;
 mod interrupts;
-mod mounts;
-mod packages;
 mod preview;
 mod progress;
 mod redirection;
@@ -33,7 +30,7 @@ mod show;
 mod sources;
 pub(crate) mod ssh;
 mod stop;
-mod tools;
+mod submit;
 
 use clap::Subcommand;
 use client::jobs::{Selection, follow::Follow};

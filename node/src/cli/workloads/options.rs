@@ -1,30 +1,23 @@
 //! Options that describe a workload without a file, for `submit --image` and `job run`.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    str::FromStr,
-};
+use std::{collections::BTreeMap, path::PathBuf, str::FromStr};
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use client::{
-    local_images::{self, Plan, Sending},
+    local_images::{self, Sending},
     logins::Logins,
 };
-use compose::{
-    Build,
-    env_file::{self, Dialect, Written},
-};
+use compose::env_file::{self, Dialect, Written};
 use daemon::text;
-use orchestrator::intent::{Constraints, Intent, Port, Protocol};
+use orchestrator::intent::{Constraints, Port, Protocol};
 use rear_proto::{
     Selector,
     selector::{Bounds, Field, Filter, WordTest},
 };
 use serde::Serialize;
 
-use crate::{cli::paths, terminal::Console};
+use crate::cli::paths;
 
 /// The most bytes of a file with variables.
 const MAX_ENV_FILE: usize = 64 << 10;
@@ -164,10 +157,8 @@ impl LocalImageArgs {
         !self.no_local_images && local_images::has_engine()
     }
 
-    /// Finds the local images of an intent. The paths of archives are relative to `folder`.
-    pub(crate) async fn plan(self, intent: &Intent, builds: &[Build], folder: &Path) -> anyhow::Result<Plan> {
-        let sending = if self.no_local_images { Sending::Forbidden } else { Sending::Allowed };
-        Plan::of(intent, builds, folder, sending, &Console).await
+    pub(crate) const fn parsed(self) -> Sending {
+        if self.no_local_images { Sending::Forbidden } else { Sending::Allowed }
     }
 }
 

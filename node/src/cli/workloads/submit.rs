@@ -19,15 +19,12 @@ use std::{
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueHint};
 use client::{
-    Client, PatientClient,
-    handover::Keeper,
-    intents::{Submission, delete_data, is_taken},
-    jobs::{packing::upload_for_document, record},
-    read, routes,
-    volumes::fetch,
+    Client, PatientClient, Submission,
+    intents::is_taken,
+    submission::{Document, Plan, Request, SubmitOptions, Submitted},
 };
 use daemon::{
-    api::schema::{Applied, Created},
+    api::schema::Applied,
     clock::Stopwatch,
     data_dir::home,
     documents::{self, Described, Origin, Source},
@@ -54,7 +51,7 @@ use crate::{
     cells::Cell,
     cli::Global,
     exit::AlreadyReported,
-    terminal::{self, DIM},
+    terminal::{self, Console, DIM},
 };
 
 #[derive(Debug, Args)]
@@ -125,8 +122,11 @@ impl SubmitArgs {
         self.image.container(self.name.as_deref(), args.collect(), self.compose.allowed()?)
     }
 
-    fn submission(&self) -> Submission {
-        Submission {
+    fn options(&self) -> SubmitOptions {
+        SubmitOptions {
+            here: self.here,
+            local_images: self.local.parsed(),
+            logins: self.logins.parsed(),
             replaces: self.replace,
             deletes_data: self.delete_data,
             backup: self.from_backup,
@@ -190,141 +190,147 @@ const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
 /// The bytes of components by their digests.
 type Components = BTreeMap<Digest, Vec<u8>>;
 
-/// Reads intents, uploads their components, submits them, and waits for them if `--wait` is set.
+/// A workload that the command has planned, with what it prints about it.
+struct Planned {
+    plan: Plan,
+    /// On the objects and fields of its document that are left out or changed.
+    notes: Vec<String>,
+    is_application: bool,
+}
+
+/// A workload that the command has submitted.
+struct Accepted {
+    id: IntentId,
+    intent: Intent,
+    /// The local paths of its writable mounts, as the user knows them.
+    writable: Vec<String>,
+    is_application: bool,
+}
+
+/// Reads intents, submits them, and waits for them if `--wait` is set.
 pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result<()> {
-    // Read all files before sending anything: a mistake in the last file must not leave the others submitted.
+    // Plan everything before sending anything: a mistake in the last file must not leave the others submitted.
     let files = files(&args.paths())?;
-    let (mut intents, components) = match args.container()? {
+    let (documents, components) = match args.container()? {
         Some(container) if args.dry_run && global.json() => return container.print(),
         Some(container) => (vec![container.described], Components::new()),
         None => read_all(args, &files)?,
     };
-    intents.iter_mut().try_for_each(|intent| args.image.constrain(&mut intent.intent.place))?;
-    let folder = files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
-    let mut images = Vec::new();
-    for Described { intent, sent, .. } in &intents {
-        images.push(args.local.plan(intent, &sent.builds, folder).await?);
-    }
-    let mut mounts = Vec::new();
-    for Described { sent, .. } in &mut intents {
-        mounts.push(compose::list_large_mounts(sent)?);
-    }
-    let mut packages = Vec::new();
-    for Described { intent, .. } in &intents {
-        packages.push(args.image.packages(intent)?);
+    let mut plans = Vec::new();
+    for described in documents {
+        plans.push(plan_document(args, described, &files, &components).await?);
     }
     if args.dry_run {
-        for file in packages.iter().flatten().map(|packages| packages.source.shown.cell()) {
-            terminal::eprint_line(&format!("note: would also install and send the packages of {file}"));
-        }
-        return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
-    }
-    intents.iter().try_for_each(|described| fetch::check_paths(&described.sent.writable))?;
-    crate::cli::process::background::start_for_person(global).await?;
-    let client = global.client()?;
-    let submission = args.submission();
-    if args.image.image.is_some() && !args.replace && !args.delete_data && args.user.is_none() {
-        refuse_taken_names(&client, &intents).await?;
-    }
-    if !args.delete_data
-        && args.from_backup.is_none()
-        && !global.json()
-        && io::stdin().is_terminal()
-        && io::stderr().is_terminal()
-    {
-        for Described { intent, .. } in &intents {
-            confirm_empty_start(&client, &intent.name).await?;
-        }
-    }
-    let mut keepers = Vec::new();
-    for described in &intents {
-        keepers.push(keeper(&client, args, described).await?);
-    }
-    let clients: Vec<_> = keepers.iter().map(|keeper| keeper.client(&client)).collect();
-    for ((Described { intent, .. }, packages), client) in intents.iter_mut().zip(packages).zip(&clients) {
-        if let Some(packages) = packages {
-            let environment = packages.prepare(client, intent, |text| terminal::eprint_line(&text.cell())).await?;
-            environment.add_to(intent)?;
-        }
-    }
-    for ((Described { intent, origin, .. }, images), client) in intents.iter_mut().zip(images).zip(&clients) {
-        images.apply(client, intent, submission.replaces(origin)).await?;
-        args.logins.parsed().attach(client, intent).await;
-    }
-    for ((Described { intent, sent, .. }, mounts), client) in intents.iter_mut().zip(mounts).zip(&clients) {
-        for mut mount in mounts {
-            fetch::remember_sent(&intent.name, &sent.writable, &mount)?;
-            let _list = fetch::add_fetched(client, &intent.name, &sent.writable, &mut mount).await?;
-            if let Some(warning) = mount.store_for(client, intent).await? {
-                terminal::eprint_line(&warning.cell());
-            }
-        }
-    }
-    for (Described { intent, .. }, client) in intents.iter().zip(&clients) {
-        for bytes in components_of(intent, &components) {
-            client.upload(routes::modules(), bytes.clone()).await?;
-        }
-    }
-    let mut records = BTreeMap::new();
-    for (number, (Described { intent, origin, .. }, client)) in intents.iter_mut().zip(&clients).enumerate() {
-        if let Origin::Job { source, files: named } = origin {
-            let base = files.get(*source).and_then(|file| file.parent()).unwrap_or(Path::new("."));
-            records.insert(number, upload_for_document(client, intent, base, named).await?);
-        }
-    }
-    for (Described { bundles, notes, sent, .. }, client) in intents.iter().zip(&clients) {
-        compose::note_sent(sent);
-        for note in notes {
-            terminal::eprint_line(&format!("note: {}", note.to_string().cell()));
-        }
-        for bytes in bundles {
-            client.upload(routes::bundles(), bytes.clone()).await?;
-        }
-    }
-    let mut ids = Vec::new();
-    for (number, (Described { intent, origin, sent, .. }, keeper)) in intents.iter().zip(&keepers).enumerate() {
-        let response = submission.send(&keeper.client(&client), intent, origin).await?;
-        if matches!(origin, Origin::Application { .. }) && args.contract.is_none() && args.from_backup.is_none() {
-            let Applied { id, name, outcome, .. } = read(&response)?;
-            terminal::eprint_line(&format!("workload {} {}", name.cell(), outcome.cell()));
-            services::print_warnings(&services::of(&client, id).await.ports);
-        }
-        let Created { id, notes, .. } = read(&response)?;
-        if let Some(described) = records.get(&number) {
-            record::send(&keeper.client(&client), id, &intent.name, described).await;
-        }
-        notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
-        if let Some(advice) = handover::advice(keeper) {
-            terminal::eprint_line(&format!("{}: {advice}", intent.name.cell()));
-        }
-        fetch::remember(id, sent.writable.clone())?;
-        if args.delete_data {
-            delete_data(&client, id).await?;
-        }
-        if !args.waits() && global.json() {
-            terminal::print_line(&response.to_string())?;
-        } else if !global.json() {
-            terminal::print_line(&id.to_string())?;
-        }
-        ids.push(id);
-    }
-    // Only now, so that no intent waits for it.
-    if !global.json() && !args.replace && args.contract.is_none() && args.user.is_none() {
-        for described in &intents {
-            print_notes(&client, described, &ids, args.waits()).await?;
-        }
-    }
-    if !args.waits() {
-        if !global.json() && io::stdout().is_terminal() {
-            let list = global.command("tombolo intents");
-            terminal::eprint_line(&format!("{DIM}run `{list}` to see its state and address{DIM:#}"));
+        for Planned { plan, notes, .. } in plans {
+            plan::show(global, plan, notes).await?;
         }
         return Ok(());
     }
+
+    crate::cli::process::background::start_for_person(global).await?;
+    let client = global.client()?;
+    for Planned { plan, .. } in &plans {
+        check_name(global, args, &client, &plan.intent().name).await?;
+    }
+    let accepted = submit_all(global, args, &client, plans).await?;
+    // Only now, so that no intent waits for it.
+    if !global.json() && !args.replace && args.contract.is_none() && args.user.is_none() {
+        let ids: Vec<_> = accepted.iter().map(|workload| workload.id).collect();
+        for workload in &accepted {
+            print_notes(&client, workload, &ids, args.waits()).await?;
+        }
+    }
+    if args.waits() {
+        return wait_for_all(global, args, &accepted).await;
+    }
+    if !global.json() && io::stdout().is_terminal() {
+        let list = global.command("tombolo intents");
+        terminal::eprint_line(&format!("{DIM}run `{list}` to see its state and address{DIM:#}"));
+    }
+    Ok(())
+}
+
+async fn plan_document(
+    args: &SubmitArgs,
+    mut described: Described,
+    files: &[PathBuf],
+    components: &Components,
+) -> anyhow::Result<Planned> {
+    args.image.constrain(&mut described.intent.place)?;
+    let file = match described.origin {
+        Origin::Job { source, .. } => files.get(source),
+        Origin::Intent | Origin::Application { .. } => files.first(),
+    };
+    let notes = described.notes.iter().map(ToString::to_string).collect();
+    let is_application = matches!(described.origin, Origin::Application { .. });
+    let document = Document {
+        folder: file.and_then(|file| file.parent()).unwrap_or(Path::new("")).to_owned(),
+        components: components_of(&described.intent, components).into_iter().cloned().collect(),
+        packages: args.image.packages(&described.intent)?,
+        described,
+    };
+    let submission = Submission { request: Request::Document(Box::new(document)), options: args.options() };
+    Ok(Planned { plan: submission.plan(None, &Console).await?, notes, is_application })
+}
+
+/// Refuses or asks if an earlier workload of this name is in the way.
+async fn check_name(global: &Global, args: &SubmitArgs, client: &Client, name: &str) -> anyhow::Result<()> {
+    // Two images of the same name may be two versions or two uses.
+    let must_be_new = args.image.image.is_some() && !args.replace && !args.delete_data && args.user.is_none();
+    if must_be_new && is_taken(client, name).await? {
+        bail!(
+            "the workload '{}' already exists: pass `--replace` to update it, or `--name NAME` to run a second one",
+            name.cell()
+        );
+    }
+    let can_ask = !global.json() && io::stdin().is_terminal() && io::stderr().is_terminal();
+    if can_ask && !args.delete_data && args.from_backup.is_none() {
+        confirm_empty_start(client, name).await?;
+    }
+    Ok(())
+}
+
+/// Uploads the files of all workloads, and then submits them and prints their ids.
+async fn submit_all(
+    global: &Global,
+    args: &SubmitArgs,
+    client: &Client,
+    plans: Vec<Planned>,
+) -> anyhow::Result<Vec<Accepted>> {
+    let mut uploads = Vec::new();
+    for Planned { plan, notes, is_application } in plans {
+        compose::note_sent(plan.sent());
+        notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
+        let writable = plan.sent().writable.keys().cloned().collect();
+        uploads.push((Box::pin(plan.upload(client)).await?, writable, is_application));
+    }
+
+    let mut accepted = Vec::new();
+    for (uploaded, writable, is_application) in uploads {
+        let Submitted { id, intent, keeper, notes, applied, response } = uploaded.submit().await?;
+        if let Some(Applied { name, outcome, .. }) = applied {
+            terminal::eprint_line(&format!("workload {} {}", name.cell(), outcome.cell()));
+            services::print_warnings(&services::of(client, id).await.ports);
+        }
+        notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
+        if let Some(advice) = handover::advice(&keeper) {
+            terminal::eprint_line(&format!("{}: {advice}", intent.name.cell()));
+        }
+        if !global.json() {
+            terminal::print_line(&id.to_string())?;
+        } else if !args.waits() {
+            terminal::print_line(&response.to_string())?;
+        }
+        accepted.push(Accepted { id, intent, writable, is_application });
+    }
+    Ok(accepted)
+}
+
+async fn wait_for_all(global: &Global, args: &SubmitArgs, accepted: &[Accepted]) -> anyhow::Result<()> {
     let mut client = PatientClient::new(global.client()?);
     let mut failed = false;
     let watch = Stopwatch::start();
-    for (id, Described { intent, sent, .. }) in ids.iter().zip(&intents) {
+    for Accepted { id, intent, writable, .. } in accepted {
         volume_copies::follow(&mut client, *id, args.timeout).await?;
         let patience = args.patience(intent, watch.elapsed());
         if wait_until_running(global, client.now(), *id, patience).await? {
@@ -332,29 +338,11 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         } else {
             failed = true;
         }
-        if !sent.writable.is_empty() {
+        if !writable.is_empty() {
             bring_home(global, *id).await?;
         }
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
-}
-
-/// Returns the node that is to look after an intent. An update goes to the node that has the earlier version.
-async fn keeper(
-    client: &Client,
-    args: &SubmitArgs,
-    Described { intent, origin, .. }: &Described,
-) -> anyhow::Result<Keeper> {
-    if matches!(origin, Origin::Application { .. }) || args.contract.is_some() || args.from_backup.is_some() {
-        return Ok(Keeper::Here);
-    }
-    if args.replace || args.delete_data {
-        let namesakes = intents::named(client, &intent.name).await?;
-        if let Some(live) = namesakes.into_iter().filter(intents::is_live).min_by_key(|live| live.lab.is_some()) {
-            return Ok(Keeper::of(live.lab));
-        }
-    }
-    if args.here || intent.job().is_none() { Ok(Keeper::Here) } else { Keeper::choose(client, intent).await }
 }
 
 /// Returns the components that an intent runs.
@@ -364,20 +352,6 @@ fn components_of<'a>(intent: &Intent, all: &'a Components) -> Vec<&'a Vec<u8>> {
     let is_run =
         |known: &Digest| images.iter().any(|image| matches!(image, Image::Wasm { digest, .. } if digest == known));
     all.iter().filter(|(digest, _)| is_run(digest)).map(|(_, bytes)| bytes).collect()
-}
-
-/// Refuses an intent if a live one has its name. Two images of the same name may be two versions or two uses.
-async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::Result<()> {
-    for Described { intent, .. } in intents {
-        if is_taken(client, &intent.name).await? {
-            let name = intent.name.cell();
-            bail!(
-                "the workload '{name}' already exists: pass `--replace` to update it, or `--name NAME` to run a second \
-                 one"
-            )
-        }
-    }
-    Ok(())
 }
 
 /// Asks before an application starts empty although providers still have the data of its deleted predecessor.
@@ -402,20 +376,19 @@ async fn confirm_empty_start(client: &Client, name: &str) -> anyhow::Result<()> 
 /// Prints notes about a submitted intent, and about others of its name: live ones, and the data of earlier ones, which it doesn't get.
 async fn print_notes(
     client: &Client,
-    Described { intent, origin, sent, .. }: &Described,
+    Accepted { intent, writable, is_application, .. }: &Accepted,
     ids: &[IntentId],
     waits: bool,
 ) -> anyhow::Result<()> {
     let all = intents::named(client, &intent.name).await?;
     let name = intent.name.cell();
-    if !sent.writable.is_empty() {
-        let paths = Vec::from_iter(sent.writable.keys().map(|path| path.trim_end_matches("/.").cell())).join(", ");
+    if !writable.is_empty() {
+        let paths = Vec::from_iter(writable.iter().map(|path| path.trim_end_matches("/.").cell())).join(", ");
         terminal::eprint_line(&format!(
             "note: what containers write to {paths} comes home when you run `tombolo wait {name}`, `stop` or `delete`"
         ));
     }
-    if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|intent| intents::is_live(intent)).count() > 1
-    {
+    if !is_application && all.iter().filter(|intent| intents::is_live(intent)).count() > 1 {
         terminal::eprint_line(&format!(
             "note: another workload named '{name}' is still active, but the name now refers to the new one; pass \
              `--replace` to update an existing workload instead"

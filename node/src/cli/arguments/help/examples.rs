@@ -69,13 +69,17 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         &[
             ("Run a script, and fetch its results", "job run --in . --out results -- python train.py"),
             ("List your jobs", "job list"),
-            ("Show the progress of one job", "job show train"),
+            ("Show the progress of one job", "job show train-1"),
         ],
     ),
     (
         "job run",
         &[
             ("Run a script, and fetch its results", "job run --in . --out results -- python train.py"),
+            (
+                "Run a sweep, with a task for each value",
+                "job run --in . --out results --each lr=0.1,0.01 -- python train.py {lr}",
+            ),
             ("Run a task for each line of a file", "job run --in . --each urls.txt -- python check.py {}"),
             ("Choose the image, and ask for a GPU", "job run --image pytorch/pytorch --gpu 1 -- nvidia-smi"),
         ],

@@ -31,7 +31,8 @@ use super::{
     interrupts::Interrupt,
     preview::note,
     progress::Progress,
-    run::{self, RunArgs},
+    run::RunArgs,
+    submit,
 };
 use crate::{
     cells::full_name,
@@ -89,7 +90,7 @@ pub(crate) struct ShellArgs {
 
 pub(crate) async fn shell(global: &Global, args: ShellArgs) -> anyhow::Result<()> {
     if args.job.dry_run {
-        return run::submit(global, args.job.into_shell(args.idle, false)?).await.map(drop);
+        return args.job.into_shell(args.idle, false)?.preview(global).await;
     }
     ensure!(
         args.job.detach || io::stdin().is_terminal() && io::stdout().is_terminal(),
@@ -137,7 +138,7 @@ async fn start(global: &Global, args: ShellArgs) -> anyhow::Result<()> {
     let origin = Origin::of(&args)?;
     let (detaches, takes_packages) = (args.job.detach, args.job.mirrors_folder() && args.job.takes_packages());
     let job = args.job.into_shell(args.idle, !args.no_tools)?;
-    let (id, _) = run::submit(global, job).await?.context("the shell wasn't submitted")?;
+    let id = submit::execute(global, job.plan(global).await?, detaches).await?.id;
     let name = full_name(&global.client()?.read(routes::intent(id)).await?);
     if let Err(error) = origin.write(id) {
         note(&name, &format!("--restart won't work for this shell: {error:#}"));
@@ -186,9 +187,8 @@ async fn end_for_restart(global: &Global, job: &Intent, args: &ShellArgs) -> any
         "--restart needs a single folder for the files of {name}: pass `--in .`, or {by_hand}"
     );
     // A mistake in the options or the packages must not cost the user her running shell.
-    let mut trial = trial.job.into_shell(trial.idle, false)?;
-    trial.only_prepares = true;
-    run::submit(global, trial).await?;
+    let plan = trial.job.into_shell(trial.idle, false)?.plan(global).await?;
+    plan.install(&global.client()?).await?;
 
     let _lock = Origin::lock(id).ok().with_context(|| format!("another command is ending {name}: wait for it"))?;
     let client = global.client()?;

@@ -141,28 +141,6 @@ fn located(file: &Path) -> Option<PathBuf> {
     Some(folder.join(path.file_name()?))
 }
 
-/// Lists the files of the mounts that travel through the library, and adds their sizes to what is sent.
-pub(super) fn list_large_mounts(sent: &mut Sent) -> anyhow::Result<Vec<LocalMount>> {
-    let mut mounts = Vec::new();
-    for LargeMount { path, shown, volume_size, permitted } in sent.large_mounts.values() {
-        let mount = with_decisions(&Console, |undecided| {
-            LocalMount::list(path, shown.clone(), Walk::for_container(permitted.clone(), undecided))
-        })?;
-        let bytes = mount.listing.bytes();
-        if let Some(room) = volume_size.filter(|room| bytes > *room) {
-            bail!(
-                "{shown} has {}, but its writable copy only gets a volume of {}: mount it with ':ro', or set a larger \
-                 size with 'x-tombolo: {{ size: … }}' or --volume-size",
-                cells::size(bytes),
-                cells::size(room)
-            );
-        }
-        sent.files.insert(shown.clone(), bytes);
-        mounts.push(mount);
-    }
-    Ok(mounts)
-}
-
 /// Prints each file and each variable of the shell that would go to providers.
 pub(super) fn print_sent(Sent { files, variables, .. }: &Sent) -> anyhow::Result<()> {
     for (path, size) in files {

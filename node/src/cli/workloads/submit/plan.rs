@@ -1,20 +1,20 @@
 //! `tombolo submit --dry-run`: prints the workloads and names that an intent would have.
 
-use client::local_images::Plan;
-use daemon::documents::Described;
+use client::submission::Plan;
 use orchestrator::intent::{Component, Image, ServicePort, UsedService};
 use serde_json::json;
 
 use crate::{
     cells::Cell,
     cli::Global,
-    terminal::{self, DIM, HEADING},
+    terminal::{self, Console, DIM, HEADING},
 };
 
-/// Prints an intent that is not submitted.
-pub(super) fn show(global: &Global, described: &Described, images: &Plan) -> anyhow::Result<()> {
-    let Described { intent, notes, sent, .. } = described;
-    let notes: Vec<_> = notes.iter().map(ToString::to_string).chain(images.preview()).collect();
+/// Prints an intent that is not submitted, with the `notes` on its document.
+pub(super) async fn show(global: &Global, mut plan: Plan, mut notes: Vec<String>) -> anyhow::Result<()> {
+    notes.extend(Box::pin(plan.preview(&Console)).await?.notes);
+    let intent = plan.intent();
+    let sent = plan.sent();
     if global.json() {
         let plan = json!({ "intent": intent, "notes": notes, "files": sent.files, "variables": sent.variables });
         return Ok(terminal::print_line(&plan.to_string())?);

@@ -1,14 +1,20 @@
-//! `job run --mount`: items of the library, providers' data sets, packages, and folders of this machine.
+//! The mounts of a job: items of the library, providers' data sets, packages, and folders of this machine.
 
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
+    str::FromStr,
 };
 
 use anyhow::{Context as _, bail, ensure};
-use client::{
-    Client,
-    jobs::record,
+use compose::SINGLE_FILE;
+use daemon::{api::schema::JobOrigin, data_dir::home};
+use orchestrator::intent::{Image, Intent, Workload};
+use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
+
+use super::record;
+use crate::{
+    Client, Reporter,
     packages::Packages,
     packing::{
         decisions::Undecided,
@@ -16,24 +22,17 @@ use client::{
         mount::LocalMount,
     },
 };
-use compose::SINGLE_FILE;
-use daemon::{api::schema::JobOrigin, data_dir::home};
-use orchestrator::intent::{Image, Intent, Workload};
-use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
-
-use super::preview;
-use crate::terminal::Console;
 
 /// One `DIR=SOURCE`.
 #[derive(Debug, Clone)]
-pub(super) struct MountArg {
-    pub(super) target: String,
+pub struct Mount {
+    pub(crate) target: String,
     source: Source,
 }
 
-impl MountArg {
+impl Mount {
     /// Returns the path on this machine that it names.
-    pub(super) fn local_path(&self) -> Option<&Path> {
+    pub fn local_path(&self) -> Option<&Path> {
         match &self.source {
             Source::Local(path) | Source::Packages(path) => Some(Path::new(path)),
             Source::Reference(_) => None,
@@ -52,41 +51,45 @@ enum Source {
 
 /// The mounts of a job.
 #[derive(Default)]
-pub(super) struct Mounts {
+pub(crate) struct Mounts {
     /// The reference at each path in the container.
     references: BTreeMap<String, String>,
     local: Vec<(String, LocalMount)>,
     packages: Vec<Packages>,
 }
 
-pub(super) fn parse(text: &str) -> anyhow::Result<MountArg> {
-    // Docker's form is a list that starts with a key, such as type=bind,source=.,target=/app.
-    let Some((target, source)) = text.split_once('=').filter(|(target, _)| target.starts_with('/')) else {
-        bail!("write the absolute path in the container first, and then its source, as in /data=./images");
-    };
-    let target = Path::new(target).components().collect::<PathBuf>().display().to_string();
-    ensure!(
-        !Path::new(&target).starts_with(JOB_FOLDER),
-        "{JOB_FOLDER} is for the job's own files: mount it at /data and, if your program expects it in the working folder, \
+impl FromStr for Mount {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        // Docker's form is a list that starts with a key, such as type=bind,source=.,target=/app.
+        let Some((target, source)) = text.split_once('=').filter(|(target, _)| target.starts_with('/')) else {
+            bail!("write the absolute path in the container first, and then its source, as in /data=./images");
+        };
+        let target = Path::new(target).components().collect::<PathBuf>().display().to_string();
+        ensure!(
+            !Path::new(&target).starts_with(JOB_FOLDER),
+            "{JOB_FOLDER} is for the job's own files: mount it at /data and, if your program expects it in the working folder, \
          start your command with `ln -s /data data &&`"
-    );
-    // All of a job's mounts are read-only.
-    let source = source.strip_suffix(":ro").filter(|_| !Reference::is_one(source)).unwrap_or(source);
-    let source = if Reference::is_one(source) || source.starts_with(DATA_SET) {
-        Source::Reference(Reference::of_mount(source).map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?)
-    } else if let Some(file) = source.strip_prefix("packages:") {
-        Source::Packages(file.to_owned())
-    } else {
-        Source::Local(source.to_owned())
-    };
-    Ok(MountArg { target, source })
+        );
+        // All of a job's mounts are read-only.
+        let source = source.strip_suffix(":ro").filter(|_| !Reference::is_one(source)).unwrap_or(source);
+        let source = if Reference::is_one(source) || source.starts_with(DATA_SET) {
+            Source::Reference(Reference::of_mount(source).map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?)
+        } else if let Some(file) = source.strip_prefix("packages:") {
+            Source::Packages(file.to_owned())
+        } else {
+            Source::Local(source.to_owned())
+        };
+        Ok(Self { target, source })
+    }
 }
 
 impl Mounts {
     /// Lists the files of the local mounts.
-    pub(super) fn list(args: &[MountArg], follows_links: bool, undecided: &mut Undecided) -> anyhow::Result<Self> {
+    pub(crate) fn list(args: &[Mount], follows_links: bool, undecided: &mut Undecided) -> anyhow::Result<Self> {
         let mut mounts = Self::default();
-        for (position, MountArg { target, source }) in args.iter().enumerate() {
+        for (position, Mount { target, source }) in args.iter().enumerate() {
             ensure!(
                 args[..position].iter().all(|earlier| earlier.target != *target),
                 "--mount names {target} twice: give each mount a path of its own"
@@ -122,7 +125,7 @@ impl Mounts {
         Ok(mounts)
     }
 
-    pub(super) fn add_to(&self, workload: &mut Workload) -> anyhow::Result<()> {
+    pub(crate) fn add_to(&self, workload: &mut Workload) -> anyhow::Result<()> {
         if !self.references.is_empty() {
             workload.mount(self.references.clone());
         }
@@ -139,7 +142,7 @@ impl Mounts {
     }
 
     /// Returns a line about each local mount that starts with `verb`, with its notes.
-    pub(super) fn summary(&self, verb: &str) -> Vec<String> {
+    pub(crate) fn summary(&self, verb: &str) -> Vec<String> {
         let mut lines = Vec::new();
         for (target, mount) in &self.local {
             lines.push(format!("{verb} {} at {target}: {}", mount.shown, mount.listing.describe(&[])));
@@ -148,15 +151,19 @@ impl Mounts {
         lines
     }
 
+    pub(crate) const fn has_packages(&self) -> bool {
+        !self.packages.is_empty()
+    }
+
     /// Adds the packages to the job, and describes them for its record.
-    pub(super) async fn prepare(
+    pub(crate) async fn add_packages(
         &mut self,
         client: &Client,
         job: &mut Intent,
         origin: &mut JobOrigin,
     ) -> anyhow::Result<()> {
         for packages in std::mem::take(&mut self.packages) {
-            let environment = packages.prepare(client, job, |text| preview::note(&job.name, text)).await?;
+            let environment = packages.prepare(client, job, |text| client.job_note(&job.name, text)).await?;
             environment.add_to(job)?;
             environment.describe(origin);
         }
@@ -164,27 +171,27 @@ impl Mounts {
     }
 
     /// Describes the local mounts for the job's record, before anything is stored.
-    pub(super) async fn describe(&self, origin: &mut JobOrigin) -> anyhow::Result<()> {
+    pub(crate) async fn describe(&self, origin: &mut JobOrigin, user: &dyn Reporter) -> anyhow::Result<()> {
         for (target, mount) in &self.local {
-            let recorded = record::of_mount(&Console, mount, &origin.salt).await?;
+            let recorded = record::of_mount(user, mount, &origin.salt).await?;
             origin.mounts.insert(target.clone(), recorded);
         }
         Ok(())
     }
 
     /// Stores the local mounts, makes the job refer to them, and describes them for its record.
-    pub(super) async fn store_for(
+    pub(crate) async fn store_for(
         self,
         client: &Client,
         job: &mut Intent,
         origin: &mut JobOrigin,
     ) -> anyhow::Result<()> {
-        self.summary("mounting").iter().for_each(|line| preview::note(&job.name, line));
+        self.summary("mounting").iter().for_each(|line| client.job_note(&job.name, line));
         for (target, mount) in &self.local {
             let (recorded, warning) = record::store_mount(client, mount, job, &origin.salt).await?;
             origin.mounts.insert(target.clone(), recorded);
             if let Some(warning) = warning {
-                preview::note(&job.name, &warning);
+                client.job_note(&job.name, &warning);
             }
         }
         Ok(())

@@ -1,13 +1,12 @@
-//! The usual programs of a server, which travel with a shell as packages, because small images lack them.
+//! The usual programs of a server, which a shell gets as packages, because small images lack them.
 
 use std::fs;
 
 use anyhow::Context as _;
-use client::{Client, packages::Packages, packing};
 use orchestrator::intent::Intent;
 use rear_proto::pod::{Value, Variable};
 
-use super::preview::note;
+use crate::{Client, packages::Packages, packing};
 
 /// Their path in the container. `ssh-server.sh` has it too.
 const FOLDER: &str = "/opt/shell";
@@ -20,9 +19,10 @@ const EDITOR: (&str, &str) = ("EDITOR", "nano");
 const LOCALE: (&str, &str) = ("LANG", "C.UTF-8");
 
 /// Adds the tools to a shell that has its own packages already, or says that it has to do without them.
-pub(super) async fn bring(client: &Client, shell: &mut Intent, is_image_default: bool) {
+pub(crate) async fn bring(client: &Client, shell: &mut Intent, is_image_default: bool) {
     if let Err(error) = mount(client, shell).await {
-        return note(&shell.name, &format!("starting without {NAMES}, unless the image has them: {error:#}"));
+        return client
+            .job_note(&shell.name, &format!("starting without {NAMES}, unless the image has them: {error:#}"));
     }
     let pods = shell.workloads.iter_mut().filter_map(|component| component.workload.make_pod());
     for container in pods.flat_map(|pod| &mut pod.containers) {
@@ -47,6 +47,7 @@ async fn mount(client: &Client, shell: &mut Intent) -> anyhow::Result<()> {
         let written = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, PACKAGES));
         written.with_context(|| format!("cannot write {}", file.display()))?;
     }
-    let installing = |_: &str| note(&shell.name, &format!("installing {NAMES}; pass --no-tools to do without them"));
+    let installing =
+        |_: &str| client.job_note(&shell.name, &format!("installing {NAMES}; pass --no-tools to do without them"));
     Packages::built_in(&file, FOLDER)?.prepare(client, shell, installing).await?.add_to(shell)
 }

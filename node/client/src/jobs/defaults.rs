@@ -7,6 +7,8 @@ use daemon::{
     layout::{Redaction, hidden_names},
 };
 
+use crate::{Client, routes};
+
 /// The most characters of a name before its number.
 const MAX_STEM: usize = 32;
 /// The endings of files that an interpreter runs.
@@ -41,7 +43,7 @@ fn is_script(word: &Path) -> bool {
 }
 
 /// Returns a script or program in the current folder that the command seems to run.
-pub(super) fn local_program(command: &[String]) -> Option<&Path> {
+pub fn local_program(command: &[String]) -> Option<&Path> {
     words(command).find(|word| word.is_relative() && (is_script(word) || word.starts_with(".")) && word.is_file())
 }
 
@@ -51,7 +53,7 @@ pub(super) fn python_script(command: &[String]) -> Option<&Path> {
 }
 
 /// Returns whether a program waits for a terminal's input if it has no arguments.
-pub(super) fn is_interactive(program: &str) -> bool {
+pub fn is_interactive(program: &str) -> bool {
     matches!(program.rsplit('/').next(), Some("sh" | "bash" | "zsh" | "fish" | "python" | "python3" | "ipython" | "R"))
 }
 
@@ -100,8 +102,17 @@ fn public_words(command: &[String]) -> Vec<String> {
     words.into_iter().skip_while(|word| is_prefix(word)).collect()
 }
 
+/// Returns the name for a new job at a node.
+pub(crate) async fn next_name(node: Option<&Client>, command: &[String]) -> anyhow::Result<String> {
+    let others = match node {
+        Some(node) => node.read(routes::intents()).await?,
+        None => Vec::new(),
+    };
+    Ok(name(command, &others))
+}
+
 /// Returns the name of the script or the program, with a higher number than any of these intents has.
-pub(super) fn name(command: &[String], others: &[Intent]) -> String {
+fn name(command: &[String], others: &[Intent]) -> String {
     let command = &public_words(command);
     let program = words(command).take(3).find(|word| is_script(word)).or_else(|| words(command).next());
     let stem = program.and_then(Path::file_stem).unwrap_or_default().to_string_lossy().to_lowercase();
