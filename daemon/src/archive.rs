@@ -152,7 +152,7 @@ fn missing_usage(ledger: &Path) -> anyhow::Result<Vec<Row>> {
     }
     let tables = read_tables(ledger, &[Table::Contracts, Table::Renewals])?;
     let rows = tables.all().filter_map(|(table, key, value)| Some((Table::from_number(table.0)?, key, value)));
-    Ok(usage::rows_for_upgrade(daemon_host::clock::wall(), rows).into_iter().map(Row::from).collect())
+    Ok(usage::rows_for_upgrade(system::clock::wall(), rows).into_iter().map(Row::from).collect())
 }
 
 /// The ledger of a node whose daemon doesn't run.

@@ -14,10 +14,8 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use blob_store::BLOBS;
-use daemon_files::{
-    data_dir::{DataDir, exists},
-    inventory::ENTRIES,
-};
+use daemon_files::data_dir::{DataDir, exists};
+use durable::inventory::ENTRIES;
 use kernel::{NodeId, Span};
 use ledger::{LEDGER, Report, store::TABLES, verify};
 use serde::Serialize;
@@ -210,7 +208,7 @@ impl CopyReport {
         }
         self.schedules = daemon_volumes::copy_schedules(&from.volume_backups(), &to.volume_backups())
             .context("cannot copy the schedules of volume backups")?;
-        self.tokens = daemon_api::Tokens::valid_names(&to.api_tokens(), daemon_host::clock::wall());
+        self.tokens = daemon_api::Tokens::valid_names(&to.api_tokens(), system::clock::wall());
         Ok(())
     }
 

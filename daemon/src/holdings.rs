@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use agent::{Agent, Managers};
 use daemon_files::{config::Config, data_dir::DataDir};
-use daemon_host::clock;
 use daemon_views::{providers::Names, ps};
 use kernel::{AllocationId, DomainKey, Rng, Time};
 use ledger::LEDGER;
 use rear_proto::{Table, application::ApplicationName, local::NodeIdentity, membership::Role, record::encrypted};
+use system::clock;
 
 use crate::archive::read_tables;
 

@@ -16,7 +16,6 @@ use daemon_files::{
     data_dir::DataDir,
     measure,
 };
-use daemon_host::clock;
 use federation::genesis;
 use futures::future::BoxFuture;
 use kernel::{DomainKey, NodeId, Reach, Resources, Span, ip_of};
@@ -30,6 +29,7 @@ use rear_proto::{
     message::Joined,
     user::UserName,
 };
+use system::clock;
 use zeroize::Zeroizing;
 
 use crate::{cluster, ledger_options};

@@ -23,7 +23,7 @@
 //! | part | subject |
 //! |---|---|
 //! | `schema` | the JSON of the local API |
-//! | `files` | settings and their explanations in `config.toml` (`config.rs`, beside that of each manager); the data directory, all its files (`inventory.rs`) and how they are repaired (`repairs.rs`); users' text files |
+//! | `files` | settings and their explanations in `config.toml` (`config.rs`, beside that of each manager); the data directory, and how its files are repaired (`repairs.rs`) |
 //! | `host` | the event loop (`host.rs`), the clock, and the checks of received messages (`decode.rs`) |
 //! | `views` | the agent's tables as JSON, and the listings in sled; warnings |
 //! | `http` | errors, bodies and listeners of all HTTP servers; TLS and the client for partners (`partners/`) |
@@ -57,11 +57,10 @@ pub mod shutdown;
 mod storage;
 pub mod workloads;
 
-pub use daemon_api::{self as api, documents};
+pub use daemon_api as api;
 pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
-pub use daemon_files::{config, data_dir, erase, inventory, last_config, measure, open_files, overrides, system, text};
+pub use daemon_files::{config, data_dir, erase, last_config, measure, open_files, overrides, system};
 pub use daemon_host::{clock, decode, failpoint, host, recent_log, stored};
-pub use daemon_jobs::layout;
 pub use daemon_views::listings::Listing;
 pub use daemon_volumes as volumes;
 

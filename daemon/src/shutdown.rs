@@ -3,9 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use agent::{Command, CommandResponse};
-use daemon_host::{clock::Stopwatch, host::AgentHandle};
+use daemon_host::host::AgentHandle;
 use futures::future::BoxFuture;
 use rear::messages::CommandResponse::Draining;
+use system::clock::Stopwatch;
 use tokio::time::sleep;
 
 /// Time between two checks of the workloads, which adds little to the time that a container takes to stop.

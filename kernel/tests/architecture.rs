@@ -27,6 +27,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("library", MANAGER),
     ("manifests", &["kernel", "rear-proto", "intent"]),
     ("compose", &["kernel", "rear-proto", "intent", "manifests"]),
+    ("documents", &["kernel", "intent", "manifests", "compose"]),
     (
         "virtual-node",
         &[
@@ -73,7 +74,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "agent",
         ],
     ),
-    ("system", &[]),
+    ("system", &["kernel"]),
     ("places", &[]),
     ("proxying", &[]),
     ("transport", &["kernel", "places"]),
@@ -122,6 +123,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("archive", &["kernel"]),
     ("durable", &["kernel", "system"]),
     ("volume-sync", &["rear-proto", "system", "durable", "archive"]),
+    ("layout", &["kernel", "rear-proto", "intent", "archive", "worker", "daemon-schema"]),
     ("blob-store", &["kernel", "system", "durable", "archive"]),
     (
         "daemon",
@@ -156,8 +158,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "apptainer",
             "worker",
             "virtual-node",
-            "manifests",
-            "compose",
+            "documents",
+            "layout",
         ],
     ),
     ("slurm", &["kernel", "system", "proxying", "durable", "apptainer"]),
@@ -176,7 +178,9 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "pod-files",
             "worker",
             "packages",
-            "daemon",
+            "documents",
+            "layout",
+            "daemon-schema",
         ],
     ),
     (
@@ -207,10 +211,16 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "ledger",
             "archive",
             "volume-sync",
+            "durable",
+            "documents",
+            "layout",
             "daemon",
         ],
     ),
-    ("tombolo-sim", &["kernel", "rear-proto", "orchestrator", "rear", "agent", "simulations", "daemon", "tombolo"]),
+    (
+        "tombolo-sim",
+        &["kernel", "rear-proto", "orchestrator", "rear", "agent", "simulations", "system", "daemon", "tombolo"],
+    ),
     (
         "benchmarks",
         &[
@@ -358,6 +368,9 @@ const DECLARATIONS_ONLY: &[&str] = &["dev-features"];
 const NEVER_BELOW_PURE: &[&str] =
     &["tokio*", "libp2p*", "sled", "mio", "async-std", "wasmtime*", "axum", "hyper*", "reqwest", "futures*", "socket2"];
 
+/// The daemon's large dependencies, which a program that only submits work must not have to build.
+const NEVER_BELOW_CLIENT: &[&str] = &["wasmtime*", "kube*", "libp2p*", "sled", "bollard*"];
+
 /// Words that only these files or folders may use in code.
 const ALLOWED_IN: &[(&str, &[&str])] = &[
     ("sled", &["storage/ledger/src/store.rs", "storage/ledger/src/store/"]),
@@ -369,7 +382,7 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
     (
         "Instant::now",
         &[
-            "daemon/host/src/clock.rs",
+            "system/src/clock.rs",
             "runtime/driver/src/clock.rs",
             "runtime/worker/src/clock.rs",
             "simulations/src/search/stopwatch.rs",
@@ -387,7 +400,7 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
             "runtime/memory-cluster/src/clock.rs",
         ],
     ),
-    ("SystemTime::now", &["daemon/host/src/clock.rs", "runtime/worker/src/clock.rs"]),
+    ("SystemTime::now", &["system/src/clock.rs", "runtime/worker/src/clock.rs"]),
     // Signatures that prove nothing. Code that uses them has to name the module in one of these ways.
     ("cheap::", NAME_CHEAP),
     ("::cheap", NAME_CHEAP),
@@ -455,8 +468,8 @@ fn each_crate_uses_only_those_of_ours_that_it_may() {
             let user = &package.name;
             let used = &dependency.name;
             let is_allowed = match used.strip_prefix("daemon-") {
-                Some(used) => part.map_or(user.as_str() == "daemon", |part| parts[part].contains(&used)),
-                None => table[whole(user)].contains(&used.as_str()),
+                Some(used) if whole(user) == "daemon" => part.is_none_or(|part| parts[part].contains(&used)),
+                _ => table[whole(user)].contains(&used.as_str()),
             };
             assert!(is_allowed, "{user} must not use {used}");
             let is_for_tests = dependency.kind == DependencyKind::Development;
@@ -484,8 +497,8 @@ fn outside_crates_are_named_only_by_those_that_may() {
     }
 }
 
-#[test]
-fn deciders_depend_on_no_runtime_network_or_disk() {
+/// Checks all direct and indirect dependencies of these crates.
+fn assert_never_below(crates: &[&str], forbidden: &[&str]) {
     let metadata = metadata();
     let resolve = metadata.resolve.as_ref().unwrap();
     let below: BTreeMap<&PackageId, Vec<&PackageId>> = resolve
@@ -497,7 +510,7 @@ fn deciders_depend_on_no_runtime_network_or_disk() {
             (&node.id, normal.map(|dep| &dep.pkg).collect())
         })
         .collect();
-    for package in metadata.workspace_packages().into_iter().filter(|package| PURE.contains(&package.name.as_str())) {
+    for package in metadata.workspace_packages().into_iter().filter(|package| crates.contains(&package.name.as_str())) {
         let mut seen = BTreeMap::from([(&package.id, package.name.to_string())]);
         let mut queue = vec![&package.id];
         while let Some(id) = queue.pop() {
@@ -505,7 +518,7 @@ fn deciders_depend_on_no_runtime_network_or_disk() {
             for dep in &below[id] {
                 let name = metadata[*dep].name.to_string();
                 let path = format!("{path} → {name}");
-                assert!(!NEVER_BELOW_PURE.iter().any(|pattern| matches(pattern, &name)), "{path}");
+                assert!(!forbidden.iter().any(|pattern| matches(pattern, &name)), "{path}");
                 if seen.insert(dep, path).is_none() {
                     queue.push(dep);
                 }
@@ -517,6 +530,16 @@ fn deciders_depend_on_no_runtime_network_or_disk() {
             package.name
         );
     }
+}
+
+#[test]
+fn deciders_depend_on_no_runtime_network_or_disk() {
+    assert_never_below(PURE, NEVER_BELOW_PURE);
+}
+
+#[test]
+fn the_client_depends_on_no_runtime_transport_or_database() {
+    assert_never_below(&["client"], NEVER_BELOW_CLIENT);
 }
 
 /// The crates with the feature `planted`, which defines planted bugs or turns them on for tests.

@@ -1,15 +1,13 @@
 //! Formats values for people, in table cells and in sentences.
 
 use client::names;
-use daemon::{
-    api::schema::{
-        Condition, FederationPhase, FederationState, Intent, Limits, OwnZone, Phase, Position, Schedule, Silent,
-        Workload, ZoneUser,
-    },
-    clock,
+use daemon::api::schema::{
+    Condition, FederationPhase, FederationState, Intent, Limits, OwnZone, Phase, Position, Schedule, Silent, Workload,
+    ZoneUser,
 };
 use jiff::{Timestamp, Zoned, tz::TimeZone};
 use kernel::Time;
+use system::clock;
 
 use crate::terminal::{self, BAD, DIM, GOOD, UNSETTLED};
 

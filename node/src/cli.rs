@@ -41,7 +41,8 @@ use std::{ffi::OsString, io::Write as _, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use daemon::{api::schema::ReleaseBody, documents::EXAMPLE};
+use daemon::api::schema::ReleaseBody;
+use documents::EXAMPLE;
 use rear_proto::membership::Role;
 
 use access::{

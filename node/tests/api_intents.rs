@@ -63,7 +63,7 @@ async fn a_text_of_manifests_or_intents_is_checked_and_runs() {
 async fn indentation_with_no_break_spaces_is_refused_with_the_cause() {
     let sandbox = support::sandbox();
     let node = sandbox.create_domain("node", "alpha", FAST).await.unwrap();
-    let pasted = daemon::documents::EXAMPLE.replace("  ", "\u{a0}\u{a0}");
+    let pasted = documents::EXAMPLE.replace("  ", "\u{a0}\u{a0}");
     let error = node.client().unwrap().upload("/v1/manifests?dryRun=true", pasted.into_bytes()).await.unwrap_err();
     assert!(format!("{error:#}").contains("no-break space"), "{error:#}");
 }

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use daemon::inventory::ENTRIES;
+use durable::inventory::ENTRIES;
 use kernel::Digest;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use reqwest::StatusCode;

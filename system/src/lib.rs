@@ -1,4 +1,4 @@
-//! The calls that differ between Linux and macOS. Nothing here depends on `/proc`, which some sandboxes hide.
+//! Calls to the operating system, which is Linux or macOS. Nothing here depends on `/proc`, which some sandboxes hide.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -6,17 +6,22 @@
 //! | `process.rs` | sets the limits of this process |
 //! | `other_process.rs` | looks at another process |
 //! | `files.rs` | operations on files and file systems |
+//! | `text.rs`, `home.rs` | reads text files written by users; expands `~` in paths |
+//! | `clock.rs` | reads the clocks |
 //! | `sockets.rs` | operations on sockets |
 //! | `name_lock.rs` | a name that only one process of the machine can hold |
 //! | `desktop.rs` | opens links in the user's browser |
 
+pub mod clock;
 pub mod desktop;
 pub mod files;
+pub mod home;
 mod name_lock;
 pub mod other_process;
 pub mod process;
 pub mod program;
 pub mod sockets;
+pub mod text;
 
 pub use name_lock::NameLock;
 
@@ -26,6 +31,16 @@ pub const IS_LINUX: bool = cfg!(target_os = "linux");
 /// What to tell a user who wants that on another system.
 pub const NEEDS_LINUX: &str = "a node needs Linux to run containers itself: use a Linux machine or virtual machine for \
     that. This machine can still borrow capacity for containers, and run WebAssembly components";
+
+/// Returns this machine's architecture in Kubernetes' naming.
+pub fn architecture() -> &'static str {
+    match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        "x86" => "386",
+        other => other,
+    }
+}
 
 /// Returns the kernel's version and the control groups of this process, as far as the system reports them.
 pub fn description() -> String {

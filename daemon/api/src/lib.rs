@@ -85,7 +85,6 @@ pub use daemon_schema as schema;
 use events::watched;
 pub use node::process::ProcessControl;
 use schema::Scope;
-pub use submission::documents;
 use submission::survey;
 pub use tables::list::part_of_list;
 use tables::reader;

@@ -1,7 +1,6 @@
 //! Hands new and changed intents to the orchestrator.
 
 pub(super) mod applications;
-pub mod documents;
 pub(super) mod local_images;
 pub(super) mod manifests;
 pub(super) mod posted_intent;
@@ -44,7 +43,7 @@ pub(super) async fn create(
     if intent.job().is_some() {
         let providers = survey::known(state).await?;
         notes.extend(
-            Diagnosis::of(&intent, &providers, daemon_host::clock::wall())
+            Diagnosis::of(&intent, &providers, system::clock::wall())
                 .filter(Diagnosis::is_permanent)
                 .map(|diagnosis| diagnosis.to_string()),
         );

@@ -28,7 +28,10 @@ const JS: &str = "text/javascript; charset=utf-8";
 
 macro_rules! files {
     ($($name:literal: $kind:expr,)*) => {
-        &[$(($name, $kind, include_bytes!(concat!("../ui/", $name)))),*]
+        &[
+            ("example.yaml", "text/plain; charset=utf-8", documents::EXAMPLE.as_bytes()),
+            $(($name, $kind, include_bytes!(concat!("../ui/", $name)))),*
+        ]
     };
 }
 
@@ -36,7 +39,6 @@ macro_rules! files {
 const FILES: &[(&str, &str, &[u8])] = files! {
     "index.html": "text/html; charset=utf-8",
     "icon.svg": "image/svg+xml",
-    "example.yaml": "text/plain; charset=utf-8",
     "charts.css": CSS,
     "forms.css": CSS,
     "intent.css": CSS,

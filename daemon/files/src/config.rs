@@ -282,7 +282,7 @@ impl Config {
     /// # Errors
     /// When the file can't be read, has an unknown key or an invalid value. The error names the line if known.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let text = crate::text::read(path, crate::text::DOCUMENT)
+        let text = system::text::read(path, system::text::DOCUMENT)
             .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
         let config = Self::parse(&text).map_err(|error| ConfigError::Text {
             path: path.to_owned(),

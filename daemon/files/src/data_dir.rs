@@ -1,9 +1,8 @@
 //! The data directory: names of its files, and the keys and tokens that only its owner may read.
 //!
-//! `home.rs` expands `~` in paths, and `error.rs` explains failures, with the owner of a file.
+//! `error.rs` explains failures, with the owner of a file.
 
 mod error;
-pub mod home;
 mod restored;
 
 use std::{
@@ -17,7 +16,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use durable::{SmallFile, atomic};
+use durable::{
+    SmallFile, atomic,
+    inventory::{API_TOKEN, CONFIG},
+};
 use kernel::NodeId;
 use ledger::{LEDGER, is_disk_full, store::TABLES};
 use rear_proto::Signer;
@@ -25,13 +27,10 @@ use rustix::{
     fs::{Access, access},
     io::Errno,
 };
+use system::{home, text};
 use zeroize::Zeroizing;
 
 pub use self::error::DataDirError;
-use crate::{
-    inventory::{API_TOKEN, CONFIG},
-    text,
-};
 
 /// Minimum length of a token in characters, against guessing. `init` generates twice as many.
 const MIN_TOKEN: usize = 32;

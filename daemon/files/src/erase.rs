@@ -5,13 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use durable::atomic;
-use ledger::{LEDGER, store::TABLES};
-
-use crate::{
-    data_dir::{DataDir, DataDirError},
+use durable::{
+    atomic,
     inventory::{CONFIG, ENTRIES},
 };
+use ledger::{LEDGER, store::TABLES};
+
+use crate::data_dir::{DataDir, DataDirError};
 
 /// The folders in which an operator may have put other files.
 const SHARED: [&str; 9] =

@@ -5,10 +5,11 @@
 
 use std::{fs, io, path::PathBuf};
 
-use durable::SmallFile;
+use durable::{SmallFile, inventory::LAST_CONFIG};
 use kernel::Digest;
+use system::text;
 
-use crate::{data_dir::DataDir, inventory::LAST_CONFIG, text};
+use crate::data_dir::DataDir;
 
 /// The start of the copy's first line; the digest of the other lines follows.
 const HEADING: &str = "# The settings of the last start; edit config.toml instead. SHA-256: ";

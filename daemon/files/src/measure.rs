@@ -108,7 +108,7 @@ pub fn machine(data_dir: &Path, engine_free: Option<u64>) -> Result<Machine, Mea
         free.pods = Quantity::units(granted.cores * PODS_PER_CORE);
         free.memory = granted.memory.map_or(free.memory, Quantity::bytes);
     }
-    Ok(Machine { architecture: architecture().to_owned(), free })
+    Ok(Machine { architecture: system::architecture().to_owned(), free })
 }
 
 /// Rounds a capacity down to readable amounts.
@@ -263,16 +263,6 @@ impl Machine {
             access: None,
             gpu_price: None,
         }
-    }
-}
-
-/// Returns this machine's architecture in Kubernetes' naming.
-pub fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        "x86" => "386",
-        other => other,
     }
 }
 

@@ -11,16 +11,16 @@ mod tests;
 
 use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt as _, path::PathBuf, sync::Arc};
 
-use durable::SmallFile;
+use durable::{
+    SmallFile,
+    inventory::{ENTRIES, Entry, Loss, REPAIRS, Shape},
+};
 use federation::{Warning, WarningKind};
 use kernel::{Digest, Span, Time};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    data_dir::DataDir,
-    inventory::{ENTRIES, Entry, Loss, REPAIRS, Shape},
-};
+use crate::data_dir::DataDir;
 
 /// Time for which a repair is reported: an operator sees one of the night on the next day.
 const REPORTED_FOR: Span = Span::secs(86_400);

@@ -1,4 +1,4 @@
-//! The only file that reads the clock.
+//! The node's time.
 //!
 //! `Time` is wall-clock milliseconds. The node's time never steps back with small corrections, such as those of a time
 //! service: it stands still until the wall clock has caught up. That also holds across restarts, since the latest
@@ -12,10 +12,11 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 
 use kernel::{ClockCorrection, Jump, JumpDetector, Span, Time};
+use system::clock::{self, Stopwatch};
 
 /// A timer that is this late means that the machine has slept. A busy machine is late by seconds at most.
 const OVERSLEPT: Span = Span::secs(30);
@@ -32,14 +33,13 @@ pub trait ClockSource: Send + Sync + 'static {
 /// The clocks of this machine.
 #[derive(Debug)]
 pub struct SystemClocks {
-    since: Instant,
+    since: Stopwatch,
 }
 
 impl SystemClocks {
     /// Creates the clocks; the monotonic one starts at zero.
-    #[allow(clippy::disallowed_methods, reason = "this is the file that reads the clock")]
     pub fn new() -> Self {
-        Self { since: Instant::now() }
+        Self { since: Stopwatch::start() }
     }
 }
 
@@ -51,7 +51,7 @@ impl Default for SystemClocks {
 
 impl ClockSource for SystemClocks {
     fn wall(&self) -> u64 {
-        wall_millis()
+        clock::wall().0
     }
 
     fn steady(&self) -> Duration {
@@ -132,38 +132,6 @@ impl ClockMonitor {
         let delay = self.due.take().map(|due| steady.minus(due));
         jump.or_else(|| delay.filter(|delay| *delay > OVERSLEPT).map(Jump::Ahead))
     }
-}
-
-/// Measures how long something takes, for progress and reports.
-#[derive(Debug, Clone, Copy)]
-pub struct Stopwatch(Instant);
-
-impl Stopwatch {
-    /// Starts to measure.
-    #[allow(clippy::disallowed_methods, reason = "this is the file that reads the clock")]
-    pub fn start() -> Self {
-        Self(Instant::now())
-    }
-
-    /// Returns the time since the start.
-    pub fn elapsed(&self) -> Duration {
-        self.0.elapsed()
-    }
-}
-
-/// Returns the system's wall-clock time, for code that runs without a daemon.
-pub fn wall() -> Time {
-    Time(wall_millis())
-}
-
-/// Returns the span from `now` until `at`.
-pub fn until(now: Time, at: Time) -> Span {
-    now.until(at)
-}
-
-#[allow(clippy::disallowed_methods, reason = "this is the file that reads the clock")]
-fn wall_millis() -> u64 {
-    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 fn millis(span: Duration) -> u64 {

@@ -7,7 +7,7 @@
 //! | `decode.rs` | decodes and verifies messages from other nodes |
 //! | `frame.rs` | reads messages with a length prefix from streams |
 //! | `compressed.rs` | compresses streams between nodes |
-//! | `clock.rs` | the only file that reads the clock |
+//! | `clock.rs` | the node's time, and the jumps of its clock |
 //! | `run.rs`, `epoch.rs` | the number of the node's current run |
 //! | `recent_log.rs` | the last lines of the log |
 //! | `failpoint.rs` | failpoints that end a debug build where a test asks for it |

@@ -19,7 +19,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Json<T> {
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let Raw(bytes) = Raw::from_request(request, state).await?;
-        let text = daemon_files::text::decode(&bytes).map_err(invalid)?;
+        let text = system::text::decode(&bytes).map_err(invalid)?;
         // A list without names would otherwise count as an object.
         if text.trim_start().starts_with('[') {
             return Err(Problem::malformed("invalid body: expected an object, not a list"));
@@ -74,8 +74,8 @@ impl<S: Send + Sync> FromRequest<S> for Text {
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let Raw(bytes) = Raw::from_request(request, state).await?;
-        let text = daemon_files::text::decode(&bytes).map_err(invalid)?;
-        Ok(Self(daemon_files::text::with_unix_line_ends(&text)))
+        let text = system::text::decode(&bytes).map_err(invalid)?;
+        Ok(Self(system::text::with_unix_line_ends(&text)))
     }
 }
 

@@ -17,6 +17,7 @@ use daemon_library::{Library, PublishedFile};
 use daemon_schema::InputVersion;
 use futures::{TryStreamExt as _, stream::BoxStream};
 use kernel::{Digest, IntentId};
+use layout::{digest_text, symlink_text};
 use orchestrator::{
     intent::Worker,
     messages::{ExecutorReport, Gathered},
@@ -34,7 +35,6 @@ use crate::{
     Jobs,
     download::{self, Download, Replaced},
     job::{RETRY_PAUSE, report},
-    layout::{digest_text, symlink_text},
     scattered,
 };
 

@@ -20,6 +20,7 @@ use archive::{Attributes, Kind};
 use daemon_schema::{JobRecord, TaskResult, names::end_of};
 use futures::{StreamExt as _, stream::BoxStream};
 use kernel::{Digest, IntentId, Time};
+use layout::{Destinations, FAILED, OWNER, Place, RECORD, TABLE, Table, owner_text, read_entries, record_text};
 use orchestrator::intent::Out;
 use tokio::sync::mpsc;
 use worker::{
@@ -31,7 +32,6 @@ pub(crate) use self::replaced::Replaced;
 use self::tree::{Item, Tree};
 use crate::{
     index,
-    layout::{Destinations, FAILED, OWNER, Place, RECORD, TABLE, Table, owner_text, read_entries, record_text},
     store::{Entry, Folder},
 };
 

@@ -14,7 +14,6 @@
 //! | `hold.rs` | at the provider: keeps a worker from starting tasks |
 //! | `store.rs` | the folder of a job, with its journal |
 //! | `index.rs`, `tail.rs` | finds a task's latest result; reads the end of its output |
-//! | `layout.rs` | how results become the user's files |
 //! | `records.rs` | says what made the results of a job, also after they have expired |
 //! | `download.rs` | joins the results of all tasks into one archive |
 //! | `after.rs` | adds the results of earlier jobs to the input of a job |
@@ -29,7 +28,6 @@ mod download;
 mod hold;
 mod index;
 mod job;
-pub mod layout;
 mod records;
 mod scattered;
 mod slot;

@@ -13,16 +13,12 @@ use std::{
 use daemon_schema::{InputVersion, JobRecord, RecordBody, RecordStatus, TaskRuns, ValueList};
 use durable::SmallFile;
 use kernel::{IntentId, Time};
+use layout::{program, redact, spec};
 use orchestrator::intent::Intent;
 use tokio::task::spawn_blocking;
 use worker::values::{List, Values};
 
-use crate::{
-    Jobs,
-    after::describe_gathered,
-    layout::{program, record::spec, redact},
-    store::Folder,
-};
+use crate::{Jobs, after::describe_gathered, store::Folder};
 
 /// The most bytes of all records, beyond which the oldest are removed. That of a project with 500 files takes about 60 kB.
 const MAX_BYTES: u64 = 1 << 30;

@@ -267,7 +267,7 @@ impl Parts {
             self.library.learn_tag(borrower, instance, digest).await;
         }
         let (digest, manifest) = if manifest.kind == Kind::Index {
-            let own = daemon_files::measure::architecture();
+            let own = system::architecture();
             let fitting = platforms::choose(&manifest, own);
             let text = || {
                 Refusal::new(

@@ -18,10 +18,7 @@ use std::{
 };
 
 use daemon_channels::tunnel::Tunnels;
-use daemon_host::{
-    clock::Stopwatch,
-    host::{AgentHandle, NodeStopping, Observer},
-};
+use daemon_host::host::{AgentHandle, NodeStopping, Observer};
 use daemon_schema::WarningKind;
 use ledger::commit::{Metrics as LedgerMetrics, SyncTimer, free_space};
 use prometheus_client::{
@@ -34,6 +31,7 @@ use prometheus_client::{
     },
     registry::Registry,
 };
+use system::clock::Stopwatch;
 
 /// The labels of a metric.
 type Labels = Vec<(&'static str, String)>;

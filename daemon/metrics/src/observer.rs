@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent::{Batch, Event, Managers, Output, Watch};
 use contract::ContractState;
-use daemon_host::{clock::Stopwatch, host::Observer};
+use daemon_host::host::Observer;
 use kernel::{ContractId, IntentId, NodeId, Span, Ticket, Time};
 use rear_proto::{Response, local::Side};
+use system::clock::Stopwatch;
 
 use super::{Counted, Labels};
 

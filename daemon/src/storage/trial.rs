@@ -13,10 +13,9 @@ use std::{
     time::Duration,
 };
 
-use daemon_host::clock;
 use daemon_views::listings::Listing;
 use ledger::store::{Store, TABLES};
-use system::process;
+use system::{clock, process};
 
 /// The command with which this program runs [`read_tables`].
 const READ_TABLES: &str = "read-tables";

@@ -81,7 +81,7 @@ impl Providers {
         match self.open(volume, volume.state != VolumeUse::Unused).await {
             Ok((_access, stream)) => {
                 let provider = Volumes::connect(stream);
-                let id = id_in(&provider.list().await.map_err(refusal)?, &volume.key);
+                let id = provider.list().await.map_err(refusal)?.id_of(&volume.key);
                 provider.delete(id).await.map_err(refusal)?;
             }
             Err(refusal) if refusal.code() == Code::NotFound && volume.state == VolumeUse::Missing => {}
@@ -112,18 +112,13 @@ impl Providers {
         Ok(all
             .into_iter()
             .filter(|other| other.place == volume.place)
-            .map(|other| (id_in(listing, &other.key), other.key))
+            .map(|other| (listing.id_of(&other.key), other.key))
             .collect())
     }
 
     async fn control(&self, intent: IntentId, control: ExecutorReport) -> Result<(), Refusal> {
         self.agent.command(Command::Control(intent, control.into())).await.map(drop)
     }
-}
-
-/// Returns the id of the volume with this key. A provider that doesn't know a volume's key reports its id instead.
-pub fn id_in(listing: &Listing, key: &str) -> VolumeId {
-    listing.volumes.iter().map(|volume| volume.id).find(|id| id.to_string() == key).unwrap_or_else(|| VolumeId::of(key))
 }
 
 pub(crate) fn failed(error: impl ToString) -> Refusal {
@@ -136,6 +131,6 @@ pub(crate) fn refusal(error: Error) -> Refusal {
 }
 
 /// Reads the counters of a copy.
-pub fn progress(counters: &Progress) -> CopyProgress {
+pub(crate) fn progress(counters: &Progress) -> CopyProgress {
     CopyProgress { done_bytes: counters.compared.load(Relaxed), total_bytes: counters.total.load(Relaxed) }
 }

@@ -14,7 +14,6 @@ use std::{
     time::Duration,
 };
 
-use daemon_host::clock::{self, Stopwatch};
 use daemon_schema::{self as schema, ApplicationBackups, BackupBody};
 use durable::SmallFile;
 use federation::{Warning, WarningKind};
@@ -23,6 +22,7 @@ use kernel::Span;
 use orchestrator::volumes::{VolumeUse, VolumeView};
 use parking_lot::Mutex;
 use rear_proto::{Code, Refusal};
+use system::clock::{self, Stopwatch};
 use tokio::task::spawn_blocking;
 use volume_sync::{Progress, Store, Transfer, VolumeId, Volumes};
 

@@ -15,7 +15,7 @@ mod access;
 mod backups;
 mod moves;
 
-pub use access::{Access, Providers, id_in, progress};
+pub use access::{Access, Providers};
 pub use backups::{Backups, schedules::copy_schedules};
 pub use moves::{Copier, LateBackups};
 pub use volume_sync::Holes;

@@ -16,7 +16,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon::api::schema::{ApiError, Intent, LAB_PREFIX, names::with_partners};
+use daemon_schema::{ApiError, Intent, LAB_PREFIX, names::with_partners};
 use futures::{Stream, StreamExt as _, stream};
 use reqwest::{Body, Method, RequestBuilder, StatusCode, Url};
 use serde::{Serialize, de::DeserializeOwned};

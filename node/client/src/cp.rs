@@ -7,7 +7,7 @@ mod unpack;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use daemon::api::schema::{ApiError, Volume, VolumeState};
+use daemon_schema::{ApiError, Volume, VolumeState};
 use futures::stream;
 use rear_proto::Code;
 use tokio::{sync::mpsc, task::spawn_blocking};

@@ -22,8 +22,8 @@ use std::{
 
 use anyhow::Context as _;
 use archive::{Attributes, Destination, Entry, Kind, Unreadable};
-use daemon::layout::{Place, beside};
 use kernel::{Digest, IntentId, Time};
+use layout::{Place, beside};
 use worker::sqlite;
 
 use self::{

@@ -4,7 +4,7 @@
 
 use std::{io, time::Duration};
 
-use daemon::api::schema::{ApiError, LAB_UNREACHABLE};
+use daemon_schema::{ApiError, LAB_UNREACHABLE};
 
 /// Wrong arguments that an argument parser can't detect.
 #[derive(Debug, thiserror::Error)]

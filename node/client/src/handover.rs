@@ -1,6 +1,6 @@
 //! Chooses the node that looks after a job. A lab's node does that for its members, unless the job needs the member.
 
-use daemon::api::schema::{HandoverState, Lab};
+use daemon_schema::{HandoverState, Lab};
 use orchestrator::Intent;
 
 use crate::{Client, routes};

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use daemon::{
-    api::schema::{ApiError, Intent, Phase, SubmitBody},
-    clock::Stopwatch,
-};
+use daemon_schema::{ApiError, Intent, Phase, SubmitBody};
 use kernel::{IntentId, Span};
 use rear_proto::Code;
+use system::clock::Stopwatch;
 
 use crate::{
     Client,

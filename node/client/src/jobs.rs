@@ -10,7 +10,7 @@
 //! | `scattering.rs` | the files that only single tasks get |
 //! | `record.rs`, `repetition.rs` | describes a job for its record; reads a record as a job to run again |
 //! | `follow.rs`, `stored.rs` | follows a job to its end; finds lost results |
-//! | `unpacking.rs`, `results.rs` | reads results; writes their files where [`daemon::layout`] says |
+//! | `unpacking.rs`, `results.rs` | reads results; writes their files where [`layout`] says |
 //! | `output.rs`, `transcript.rs` | passes each byte of output on once; compares the output of repeated runs |
 //! | `claim.rs`, `remarks.rs` | keeps the results of different jobs apart; notes on the written files |
 

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use archive::{Destination, Kind};
-use daemon::api::schema::{CheckRevisionBody, Fetched, FolderParts, LibraryFile, PublishBody, RevisionBody, Uploaded};
+use daemon_schema::{CheckRevisionBody, Fetched, FolderParts, LibraryFile, PublishBody, RevisionBody, Uploaded};
 use kernel::Digest;
 use rear_proto::library::MAX_BLOBS;
 use serde_json::Value;

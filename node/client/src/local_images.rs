@@ -20,7 +20,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use compose::Build;
-use daemon::api::schema::{LocalImages, LocalImagesBody};
+use daemon_schema::{LocalImages, LocalImagesBody};
 use kernel::Digest;
 use orchestrator::{
     intent::Intent,
@@ -217,7 +217,7 @@ impl Plan {
             return Ok(built);
         }
         let engine = Engine::running().await?;
-        let platform = platform(architectures, daemon::measure::architecture());
+        let platform = platform(architectures, system::architecture());
         for build in wanted {
             built.insert(build.image.clone(), engine.build(client, build, platform.as_deref()).await?);
         }

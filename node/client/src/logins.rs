@@ -4,7 +4,7 @@ mod keychain;
 
 use std::collections::BTreeSet;
 
-use daemon::api::schema::{RetryBody, Tasks};
+use daemon_schema::{RetryBody, Tasks};
 use driver::image::registry_of;
 use kernel::Digest;
 use orchestrator::{Intent, intent::LocalBuild};

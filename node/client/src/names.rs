@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use daemon::api::schema::names::END;
+use daemon_schema::names::END;
 use parking_lot::RwLock;
 
 use crate::text::{Cell, escape_controls};
 
-pub use daemon::api::schema::names::end_of;
+pub use daemon_schema::names::end_of;
 
 /// The names by id, as printed.
 static NAMES: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, anyhow, bail};
-use daemon::api::schema::{Architectures, FolderParts, JobOrigin, RecordedPackages, SubmitBody};
+use daemon_schema::{Architectures, FolderParts, JobOrigin, RecordedPackages, SubmitBody};
 use orchestrator::intent::{GpuFilters, Intent, PACKAGES_FOLDER, Workload};
 use packages::{Error, Event, Installation, Installer, PROFILE, Record, SentFolder, Source, Target};
 use rear_proto::pod::{Mount, Value, Variable, Volume, VolumeSource};
@@ -85,7 +85,7 @@ impl Packages {
         source.tool.shows_progress = !is_built_in && client.reporter.is_watched();
         let architecture = choose_architecture(client, intent).await?;
         let has_gpu = intent.workloads.iter().any(|component| !component.workload.resources.gpu.is_zero());
-        let is_native = system::IS_LINUX && architecture == daemon::measure::architecture();
+        let is_native = system::IS_LINUX && architecture == system::architecture();
         let python = image.as_deref().and_then(python_of_image);
         let target = Target { architecture, is_native, has_gpu, python, sent, place };
 

@@ -4,7 +4,7 @@ mod path;
 
 use std::{collections::BTreeMap, fmt::Display};
 
-use daemon::api::schema::*;
+use daemon_schema::*;
 
 pub use self::path::{ApiPath, Route};
 

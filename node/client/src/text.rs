@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, path::PathBuf};
 
-use daemon::api::schema::{
+use daemon_schema::{
     AllocationKind, AllocationStatus, Amounts, Condition, ContractState, FederationPhase, FlavourKind, GpuFault,
     GpuState, GpuVendor, Intent, LoanState, NodeRole, Partnership, PeerRealm, Phase, PortProtocol, ProposalKind, Rate,
     Registration, ReservationState, RunState, VolumeState, ZoneState,

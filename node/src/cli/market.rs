@@ -11,16 +11,13 @@ use std::{
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use client::{read, routes};
-use daemon::{
-    api::schema::{
-        AmountsBody, Deal, DiscoverBody, Discovered, ExcludedOffer, OfferBody, Rate, ReleaseBody, ReserveBody,
-    },
-    data_dir::home,
-    text,
+use daemon::api::schema::{
+    AmountsBody, Deal, DiscoverBody, Discovered, ExcludedOffer, OfferBody, Rate, ReleaseBody, ReserveBody,
 };
 use kernel::{Quantity, Span};
 use rear::offer::{Access, AccountSource, Offer};
 use serde_json::Value;
+use system::{home, text};
 
 use crate::{
     cells::Cell,

@@ -18,8 +18,7 @@ use containers::TrialStep;
 use daemon::{
     Daemon,
     api::ProcessControl,
-    config::Config,
-    config::ContainerEngine,
+    config::{Config, ContainerEngine},
     containers::ApptainerProgram,
     data_dir::DataDir,
     host::AgentHandle,
@@ -28,7 +27,6 @@ use daemon::{
     measure, open_files,
     overrides::Overrides,
     recreate::recreate,
-    text,
 };
 use futures::{FutureExt as _, future::select};
 use gpus::Survey as MachineGpus;
@@ -38,6 +36,7 @@ use rear_proto::{
     membership::{Role, Token},
 };
 use serde_json::json;
+use system::text;
 use tokio::{
     signal::unix::{SignalKind, signal},
     task::unconstrained,

@@ -28,7 +28,7 @@ const INTENT: &str = include_str!("../../../examples/hello.yaml");
 
 /// Returns the settings of the provider's offer.
 pub(super) fn offer() -> String {
-    let architecture = daemon::measure::architecture();
+    let architecture = system::architecture();
     format!(
         r#"
 [[offer]]

@@ -365,7 +365,7 @@ impl Node {
         let api = text("api").context("the line that the daemon prints when it is ready contains no API address")?;
         let addresses = ready.get("addresses").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
         self.addresses = addresses.iter().filter_map(Value::as_str).map(str::to_owned).collect();
-        let token = daemon::text::read(&self.dir.join("api.token"), daemon::text::SECRET)
+        let token = system::text::read(&self.dir.join("api.token"), system::text::SECRET)
             .context("cannot read the API token")?;
         let client = ApiClient::new(api, token.trim().to_owned())?;
         self.running = Some(Running { child, _stdout: stdout, client });

@@ -65,7 +65,7 @@ fn scenario(name_or_path: &str) -> anyhow::Result<Scenario> {
         Some(text) => (name_or_path.to_owned(), text.to_owned()),
         None => {
             let text =
-                daemon::text::read(std::path::Path::new(name_or_path), daemon::text::DOCUMENT).with_context(|| {
+                system::text::read(std::path::Path::new(name_or_path), system::text::DOCUMENT).with_context(|| {
                     format!("{name_or_path} is neither a file nor a scenario{}", shipped::hint(name_or_path))
                 })?;
             let name = std::path::Path::new(name_or_path).file_stem().unwrap_or_default();

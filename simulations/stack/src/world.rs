@@ -18,7 +18,7 @@ use std::{
 
 use agent::Identity;
 use anyhow::Context as _;
-use daemon::{clock::Stopwatch, config::Config};
+use daemon::config::Config;
 use kernel::{Digest, DomainKey, IntentId, Rng, Time};
 use parking_lot::Mutex;
 use rear_proto::membership::Role;
@@ -28,6 +28,7 @@ use simulations::{
     plan::{NodeNo, Plan},
     scenario::LinkSpec,
 };
+use system::clock::Stopwatch;
 
 use crate::{
     audit,

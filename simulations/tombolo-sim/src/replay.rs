@@ -3,7 +3,6 @@
 use std::{io, path::Path};
 
 use anyhow::bail;
-use daemon::text;
 use kernel::Span;
 use simulations::{
     outcome::Violation,
@@ -11,6 +10,7 @@ use simulations::{
     run::Progress,
     search::SearchProgress,
 };
+use system::text;
 use tombolo::cli::{WrongUsage, terminal};
 
 use crate::{

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use daemon::text;
 use simulations::{scenario::Scenario, shipped};
+use system::text;
 
 use super::SimArgs;
 use tombolo::cli::{WrongUsage, terminal};

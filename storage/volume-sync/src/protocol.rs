@@ -32,6 +32,17 @@ pub struct Listing {
     pub is_running: bool,
 }
 
+impl Listing {
+    /// Returns the id of the volume with this key. A provider that doesn't know a volume's key reports its id instead.
+    pub fn id_of(&self, key: &str) -> VolumeId {
+        self.volumes
+            .iter()
+            .map(|volume| volume.id)
+            .find(|id| id.to_string() == key)
+            .unwrap_or_else(|| VolumeId::of(key))
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeInfo {
     pub id: VolumeId,

@@ -3,8 +3,8 @@
 use std::{path::Path, sync::atomic::Ordering, time::Duration};
 
 use agent::{Managers, Watch};
-use daemon_files::{inventory::LAB_JOBS, system};
-use durable::SmallFile;
+use daemon_files::system;
+use durable::{SmallFile, inventory::LAB_JOBS};
 use futures::StreamExt as _;
 use tokio::{
     sync::watch,

@@ -4,6 +4,7 @@ use daemon_http::{
     body::{Text, UrlQuery},
     problem::Problem,
 };
+use documents::{Described, Origin, Source};
 use orchestrator::{
     Destination,
     intent::{Component, Image},
@@ -13,7 +14,6 @@ use serde::Deserialize;
 
 use super::{
     applications::{self, IfTaken},
-    documents::{self, Described, Origin, Source},
     posted_intent,
     runnable::{check_images, check_runtimes},
 };

@@ -14,7 +14,6 @@ use rear_proto::library::Reference;
 use serde_json::Value;
 use wasm_driver::CacheError;
 
-use super::documents;
 use crate::{State, answer::of_cache, callers::ownership, labs::Labs};
 
 /// How long the container engine may take to name an image.

@@ -13,10 +13,7 @@ use std::{
 
 use agent::Managers;
 use axum::body::Bytes;
-use daemon_host::{
-    clock::{self, Stopwatch},
-    host::{AgentHandle, NodeStopping},
-};
+use daemon_host::host::{AgentHandle, NodeStopping};
 use daemon_views::{
     listings::{Listing, RenderJson},
     page::{Page, Render},
@@ -27,6 +24,7 @@ use daemon_views::{
 use futures::FutureExt as _;
 use kernel::{IntentId, Time};
 use orchestrator::{Changes, IntentView};
+use system::clock::{self, Stopwatch};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::schema;

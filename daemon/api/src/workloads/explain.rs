@@ -6,7 +6,6 @@ mod remedies;
 use std::{collections::BTreeMap, time::Duration};
 
 use agent::{Command, CommandResponse, Managers};
-use daemon_host::clock::{self, Stopwatch};
 use daemon_http::{body::Path, problem::Problem};
 use daemon_views::{partners, providers::Names, survey};
 use discovery::messages::{Discovered, Why};
@@ -17,6 +16,7 @@ use rear_proto::{
     local::Candidate,
     selector::{Bounds, Filter},
 };
+use system::clock::{self, Stopwatch};
 
 use self::remedies::{Offer, Replicas};
 use crate::{

@@ -175,7 +175,7 @@ pub(crate) async fn shell_options(state: State, Path(name): Path<String>) -> Ans
     let shell = intent.as_ref().filter(|intent| intent.is_shell()).and_then(|intent| intent.job());
     let (component, tasks) = shell.ok_or_else(|| Problem::not_found(format!("there is no shell '{name}'")))?;
     let setup = tasks.worker.as_ref().and_then(|worker| worker.setup.clone());
-    let variables = daemon_jobs::layout::variables(&component.workload);
+    let variables = layout::variables(&component.workload);
     Ok(axum::Json(ShellOptions { variables, command: component.command(), setup }))
 }
 

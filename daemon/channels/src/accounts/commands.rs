@@ -13,11 +13,11 @@ use std::{
 };
 
 use compose::env_file::{self, Dialect, Written};
-use daemon_files::text;
 use kernel::ContractId;
 use rear::offer::AccountSource;
 use rear_proto::account::{MAX_ACCOUNT, is_name};
 use rustix::process::{Pid, Signal, kill_process_group};
+use system::text;
 use tokio::{io::AsyncReadExt as _, process::Command, time::timeout};
 
 /// How long a command may take: slower ones would keep buyers waiting.

@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-use daemon_host::clock::Stopwatch;
 use driver::Stream;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use kernel::{Backoff, Span};
 use orchestrator::{intent::Protocol, services::Backend};
 use parking_lot::Mutex;
+use system::clock::Stopwatch;
 use tokio::{
     sync::watch,
     time::{sleep, timeout},

@@ -2,11 +2,10 @@
 
 use std::io;
 
-use durable::SmallFile;
+use durable::{SmallFile, inventory::RESTORED};
 use kernel::Key;
 
 use super::DataDir;
-use crate::inventory::RESTORED;
 
 impl DataDir {
     /// Gives the directory a new mark.

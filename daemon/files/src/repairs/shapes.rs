@@ -3,10 +3,12 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use durable::{SmallFile, seal};
+use durable::{
+    SmallFile,
+    inventory::{Entry, Shape},
+    seal,
+};
 use kernel::Digest;
-
-use crate::inventory::{Entry, Shape};
 
 /// The digits of the shortest id.
 const SHORTEST_ID: usize = 32;

@@ -14,10 +14,10 @@ use std::{
 use anyhow::ensure;
 use archive::Attributes;
 use kernel::{Digest, Time};
+use layout::{MAX_NAMES, MIN_NAME, beside};
 use tar::{Builder, EntryType, Header};
 
 use super::replaced::Replaced;
-use crate::layout::{MAX_NAMES, MIN_NAME, beside};
 
 pub(super) struct Tree<'a> {
     builder: Builder<&'a mut dyn Write>,

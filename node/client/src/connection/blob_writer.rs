@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, Write};
 
-use daemon::api::schema::Uploaded;
+use daemon_schema::Uploaded;
 use rear_proto::library::Blob;
 use reqwest::Method;
 use serde_json::Value;

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon::api::schema::{ApiError, UploadBody, UploadProgress};
+use daemon_schema::{ApiError, UploadBody, UploadProgress};
 use rear_proto::{Code, library::Blob};
 use reqwest::Method;
 use tokio::runtime::Handle;

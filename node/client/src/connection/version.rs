@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use daemon::api::schema::VERSION_HEADER;
+use daemon_schema::VERSION_HEADER;
 use reqwest::{Response, StatusCode};
 
 use crate::{error::VersionMismatch, text::Cell as _};

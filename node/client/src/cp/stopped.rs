@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
-use daemon::api::schema::{Phase, Volume, VolumeMount, VolumeState};
+use daemon_schema::{Phase, Volume, VolumeMount, VolumeState};
 use orchestrator::intent::label;
 
 use crate::{Client, routes, text::Cell as _};

@@ -6,7 +6,7 @@ use std::{
 };
 
 use archive::{Attributes, Destination, Kind};
-use daemon::layout::MAX_NAME;
+use layout::MAX_NAME;
 
 /// Completes the changed files of a `.git` to a repository that borrows all other objects from the user's. `files` go to the user's
 /// `folder`, and have it at the path `staged` until then. Returns the steps that get its commits; none if no branch has changed.

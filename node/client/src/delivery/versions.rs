@@ -13,9 +13,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use daemon::layout::EARLIER;
 use ignore::WalkBuilder;
 use kernel::{Digest, IntentId, Time};
+use layout::EARLIER;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 
 pub(crate) struct Rules {

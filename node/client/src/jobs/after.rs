@@ -5,11 +5,9 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
-use daemon::{
-    api::schema::{ApiError, Intent, Tasks},
-    layout::Destinations,
-};
+use daemon_schema::{ApiError, Intent, Tasks};
 use kernel::IntentId;
+use layout::Destinations;
 use orchestrator::intent::Out;
 use rear_proto::Code;
 

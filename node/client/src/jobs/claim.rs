@@ -5,8 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use daemon::layout::{FAILED, OWNER, RECORD, TABLE, owner_text};
 use kernel::IntentId;
+use layout::{FAILED, OWNER, RECORD, TABLE, owner_text};
 
 use crate::delivery::versions::{move_to_earlier, numbers};
 

@@ -2,10 +2,8 @@
 
 use std::path::Path;
 
-use daemon::{
-    api::schema::Intent,
-    layout::{Redaction, hidden_names},
-};
+use daemon_schema::Intent;
+use layout::{Redaction, hidden_names};
 
 use crate::{Client, routes};
 

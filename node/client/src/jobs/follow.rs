@@ -15,11 +15,9 @@ use std::{
 
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use daemon::{
-    api::schema::{Intent, ResultArchive, Results, TaskOutput, TaskResult, Tasks},
-    clock::Stopwatch,
-    layout::Destinations,
-};
+use daemon_schema::{Intent, ResultArchive, Results, TaskOutput, TaskResult, Tasks};
+use layout::Destinations;
+use system::clock::Stopwatch;
 use tokio::task::block_in_place;
 
 use super::{

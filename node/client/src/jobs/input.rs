@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::layout::{FAILED, RECORD, TABLE};
+use layout::{FAILED, RECORD, TABLE};
 use orchestrator::intent::Out;
 use packages::SentFolder;
 

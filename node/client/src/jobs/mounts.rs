@@ -8,9 +8,10 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use compose::SINGLE_FILE;
-use daemon::{api::schema::JobOrigin, data_dir::home};
+use daemon_schema::JobOrigin;
 use orchestrator::intent::{Image, Intent, Workload};
 use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
+use system::home;
 
 use super::record;
 use crate::{

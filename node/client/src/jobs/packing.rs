@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::api::schema::{InputBody, InputVersion, JobInput, JobOrigin, LibraryFile, Uploaded};
+use daemon_schema::{InputBody, InputVersion, JobInput, JobOrigin, LibraryFile, Uploaded};
 use kernel::{Digest, Quantity};
 use orchestrator::intent::{Intent, MAX_EARLIER_JOBS, Worker};
 use tokio::task::spawn_blocking;
@@ -160,7 +160,7 @@ impl Input {
         if self.has_stdin && self.stdin.is_none() {
             user.report(Event::ReadingInput);
             let (file, digest) = spawn_blocking(save_stdin).await??;
-            origin.stdin = Some(daemon::layout::digest_text(digest, file.metadata()?.len(), &origin.salt));
+            origin.stdin = Some(layout::digest_text(digest, file.metadata()?.len(), &origin.salt));
             self.stdin = Some(file);
         }
         Ok(())

@@ -8,11 +8,9 @@ use std::{
     process::{Command, Stdio},
 };
 
-use daemon::{
-    api::schema::{ApiError, InputVersion, JobOrigin, JobRecord, RecordBody, RecordedMount},
-    layout::{self, value_digest},
-};
+use daemon_schema::{ApiError, InputVersion, JobOrigin, JobRecord, RecordBody, RecordedMount};
 use kernel::{IntentId, Key};
+use layout::value_digest;
 use orchestrator::intent::Intent;
 
 use crate::{

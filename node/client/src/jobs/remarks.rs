@@ -5,9 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use daemon::layout::Destinations;
 use ignore::WalkBuilder;
 use kernel::Time;
+use layout::Destinations;
 
 use crate::delivery::{
     NAMED, list,

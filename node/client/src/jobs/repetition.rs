@@ -7,17 +7,15 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use daemon::{
-    api::schema::{InputVersion, JobOrigin, JobRecord, TaskRuns},
-    data_dir::home,
-    layout::{Destinations, UNNAMED_LOGIN, hidden_names, recorded_values, restore, value_digest},
-};
+use daemon_schema::{InputVersion, JobOrigin, JobRecord, TaskRuns};
+use layout::{Destinations, UNNAMED_LOGIN, hidden_names, recorded_values, restore, value_digest};
 use orchestrator::{
     intent::{Intent, LocalBuild, MAX_SLOTS, Out, OutKind, PACKAGES_FOLDER, Worker},
     parse::{self, Parsed},
 };
 use rear_proto::{library::Reference, tasks::MAX_TASKS};
 use serde_json::json;
+use system::home;
 use worker::values::Values;
 
 use super::{Selection, claim::RERUNS, input::Sources, record};

@@ -10,11 +10,9 @@ mod tests;
 use std::{fs, io, path::Path};
 
 use anyhow::Context as _;
-use daemon::{
-    api::schema::{JobRecord, TaskResult},
-    layout::{Destinations, FAILED, HEADER, RECORD, TABLE, Table, record_text},
-};
+use daemon_schema::{JobRecord, TaskResult};
 use kernel::{Digest, IntentId, Time};
+use layout::{Destinations, FAILED, HEADER, RECORD, TABLE, Table, record_text};
 
 use super::{claim, remarks::Remarks, repetition::read_file};
 use crate::{

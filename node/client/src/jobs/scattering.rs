@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::ensure;
-use daemon::api::schema::ScatteredInput;
+use daemon_schema::ScatteredInput;
 use worker::{
     messages::SUPPLY_COPIES,
     values::{List, Values, as_path},

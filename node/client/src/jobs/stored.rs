@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use daemon::api::schema::{ApiError, FetchedBody, StoredResults};
+use daemon_schema::{ApiError, FetchedBody, StoredResults};
 use kernel::Digest;
 
 use crate::{

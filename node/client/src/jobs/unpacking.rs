@@ -7,12 +7,10 @@ use std::{
 };
 
 use archive::{Details, Entry, Kind};
-use daemon::{
-    api::schema::{Checkpoint, Intent, TaskResult},
-    clock,
-    layout::{Destinations, read_entries},
-};
+use daemon_schema::{Checkpoint, Intent, TaskResult};
+use layout::{Destinations, read_entries};
 use orchestrator::intent::{Out, OutKind};
+use system::clock;
 use tokio::task::block_in_place;
 use worker::archive::{DELETED, FILES, STREAMS};
 

@@ -8,10 +8,10 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use daemon::text;
 use globset::Glob;
 use orchestrator::intent::table::Table;
 use rear_proto::tasks::MAX_TASKS;
+use system::text;
 use worker::{
     command::Task,
     values::{List, Values},

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::api::schema::{ImportBody, Revision};
+use daemon_schema::{ImportBody, Revision};
 use kernel::Digest;
 use orchestrator::local_images::IMPORTED;
 use rear_proto::library::Blob;

@@ -9,9 +9,8 @@ use std::{
     time::Duration,
 };
 
-use daemon::clock;
 use kernel::Digest;
-use system::files::Stamp;
+use system::{clock, files::Stamp};
 
 use super::{
     listing::{File, bytes_of},

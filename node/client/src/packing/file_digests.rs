@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
-use daemon::layout::{digest_text, symlink_text};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Digest;
+use layout::{digest_text, symlink_text};
 use tokio::task::spawn_blocking;
 
 use super::{

@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use compose::SINGLE_FILE;
-use daemon::api::schema::{FolderBody, FolderParts, StoredFolder};
+use daemon_schema::{FolderBody, FolderParts, StoredFolder};
 use orchestrator::intent::{Image, Intent, local_folder};
 use rear_proto::pod::{Mount, VolumeSource};
 use tokio::task::spawn_blocking;

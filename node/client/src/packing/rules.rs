@@ -12,11 +12,11 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use daemon::text;
 use ignore::{
     Match,
     gitignore::{Gitignore, GitignoreBuilder},
 };
+use system::text;
 
 use super::{
     patterns,

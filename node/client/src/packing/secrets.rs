@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::ensure;
-use daemon::inventory::{API_TOKEN, ENTRIES};
+use durable::inventory::{API_TOKEN, ENTRIES};
 use flate2::read::GzDecoder;
 use ignore::gitignore::Gitignore;
 

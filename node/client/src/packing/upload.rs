@@ -12,13 +12,11 @@ use std::{
 };
 
 use anyhow::ensure;
-use daemon::{
-    api::schema::{FileAttributes, FolderParts, LibraryFile, LibraryRoom, RoomBody},
-    clock,
-};
+use daemon_schema::{FileAttributes, FolderParts, LibraryFile, LibraryRoom, RoomBody};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::{Digest, Span};
 use rear_proto::library::Blob;
+use system::clock;
 use tokio::task::spawn_blocking;
 use worker::archive::Hashing;
 

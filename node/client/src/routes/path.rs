@@ -5,7 +5,7 @@
 
 use std::{fmt::Display, marker::PhantomData};
 
-use daemon::api::schema::ApiError;
+use daemon_schema::ApiError;
 use reqwest::Url;
 
 /// A route of the API. A GET request returns a `Reply`, and a POST or PUT request takes a `Body`.

@@ -3,10 +3,8 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::ensure;
-use daemon::{
-    api::schema::{InputVersion, JobOrigin},
-    layout::program,
-};
+use daemon_schema::{InputVersion, JobOrigin};
+use layout::program;
 use orchestrator::intent::{Intent, Out};
 use rear_proto::{
     pod::{Value, Variable},

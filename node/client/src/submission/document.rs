@@ -2,10 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use daemon::{
-    data_dir::home,
-    documents::{Described, Origin},
-};
+use documents::{Described, Origin};
+use system::home;
 
 use super::draft::{Draft, JobDraft, TaskValues};
 use crate::{

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use compose::Sent;
-use daemon::{api::schema::JobOrigin, documents::Origin};
+use daemon_schema::JobOrigin;
+use documents::Origin;
 use orchestrator::intent::Intent;
 use worker::values::Values;
 

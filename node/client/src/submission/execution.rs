@@ -1,11 +1,9 @@
 //! Carries out a plan. Every workload takes the same steps, in the same order.
 
-use daemon::{
-    api::schema::{Applied, Created, RecordBody},
-    documents::Origin,
-    layout::program,
-};
+use daemon_schema::{Applied, Created, RecordBody};
+use documents::Origin;
 use kernel::IntentId;
+use layout::program;
 use orchestrator::intent::Intent;
 use serde_json::Value;
 

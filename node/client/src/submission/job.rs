@@ -7,8 +7,8 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::layout::program;
 use kernel::{Digest, IntentId, Quantity, Resources, Span};
+use layout::program;
 use orchestrator::{
     intent::{
         Component, Constraints, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, PACKAGES_FOLDER, Port, Priority,

@@ -1,9 +1,7 @@
 //! What a user can choose for any kind of request, and the call of the API that follows from it.
 
-use daemon::{
-    api::schema::{ApplicationBody, SubmitBody},
-    documents::Origin,
-};
+use daemon_schema::{ApplicationBody, SubmitBody};
+use documents::Origin;
 use orchestrator::intent::{Intent, full_name};
 use rear_proto::user::UserName;
 use serde_json::Value;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use compose::{LargeMount, Sent};
-use daemon::api::schema::{InputVersion, JobOrigin};
+use daemon_schema::{InputVersion, JobOrigin};
 use orchestrator::intent::{Intent, Out};
 use worker::command::Task;
 

@@ -7,8 +7,8 @@ use std::{
 };
 
 use anyhow::{Context as _, anyhow};
-use daemon::layout::program;
 use kernel::Digest;
+use layout::program;
 use orchestrator::{
     intent::{Constraints, Intent, PACKAGES_FOLDER},
     local_images::{Source, escaped, unescaped},

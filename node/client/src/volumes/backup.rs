@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon::api::schema::{ApplicationBackups, Backup, BackupBody};
+use daemon_schema::{ApplicationBackups, Backup, BackupBody};
 use volume_sync::{Holes, Progress};
 
 use super::remote::Patience;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon::api::schema::Volume;
+use daemon_schema::Volume;
 use tempfile::TempDir;
 use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId};
 
@@ -77,7 +77,7 @@ pub(super) async fn download(
 ) -> anyhow::Result<()> {
     let attempt = async |client: &Client, progress: &Progress| {
         let source = &remote::connect(client, volume, false).await?.below(inner);
-        let volumes = &[(daemon::volumes::id_in(&source.list().await?, &volume.key), VolumeId::ONLY)];
+        let volumes = &[(source.list().await?.id_of(&volume.key), VolumeId::ONLY)];
         let copied = Transfer { source, sink: &store.sink(SNAPSHOT), volumes, progress }.run().await;
         copied.map_err(|error| staging::explain(error, folder))
     };

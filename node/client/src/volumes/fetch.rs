@@ -20,7 +20,7 @@ use std::{
 };
 
 use anyhow::{Context as _, anyhow, ensure};
-use daemon::api::schema::{Intent, LocalMount as Mounted, Volume, VolumeState};
+use daemon_schema::{Intent, LocalMount as Mounted, Volume, VolumeState};
 use durable::SmallFile;
 use kernel::{Digest, IntentId, Span};
 use pod_files::merge::FETCHED;

@@ -3,7 +3,7 @@
 use std::{io::Read, path::PathBuf};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use daemon::api::schema::{Volume, VolumeState};
+use daemon_schema::{Volume, VolumeState};
 use tempfile::TempDir;
 use volume_sync::{Error, Holes, Progress, Store, Summary, Transfer, VolumeId, Volumes};
 

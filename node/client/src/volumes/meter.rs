@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use daemon::api::schema::CopyProgress;
+use daemon_schema::CopyProgress;
 
 use crate::{
     Client,

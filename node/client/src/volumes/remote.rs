@@ -3,12 +3,10 @@
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use anyhow::{Context as _, bail};
-use daemon::{
-    api::schema::{ApiError, VOLUME_PROTOCOL, Volume},
-    clock::Stopwatch,
-};
+use daemon_schema::{ApiError, CopyProgress, VOLUME_PROTOCOL, Volume};
 use kernel::Span;
 use rear_proto::Code;
+use system::clock::Stopwatch;
 use volume_sync::{Error, Progress, Volumes};
 
 use super::meter;
@@ -40,7 +38,10 @@ impl Patience {
         let mut last_reason = String::new();
         wait::until(async || {
             let progress = Progress::default();
-            let status = || meter::describe(action, daemon::volumes::progress(&progress));
+            let status = || {
+                let (done_bytes, total_bytes) = (progress.compared.load(Relaxed), progress.total.load(Relaxed));
+                meter::describe(action, CopyProgress { done_bytes, total_bytes })
+            };
             // A restarted daemon may have another port.
             let work = Box::pin(async { attempt(&client.relocate()?, &progress).await });
             let error = match meter::showing(client, status, work).await {

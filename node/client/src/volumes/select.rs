@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
-use daemon::api::schema::{Volume, VolumeState};
+use daemon_schema::{Volume, VolumeState};
 use orchestrator::intent::full_name;
 
 use crate::{Client, routes, text::Cell as _};

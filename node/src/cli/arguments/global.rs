@@ -6,14 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use ::system::home;
 use clap::{
     Args, ValueEnum,
     builder::{PathBufValueParser, TypedValueParser},
 };
-use daemon::{
-    data_dir::{DataDir, home},
-    system,
-};
+use daemon::{data_dir::DataDir, system};
 use rear_proto::membership::Role;
 
 use crate::{exit::WrongUsage, terminal};

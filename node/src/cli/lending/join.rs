@@ -16,7 +16,6 @@ use daemon::{
         AcceptedKind, ApiError, BorrowBody, DiscoverBody, Discovered, Flavour, InvitationReply, Machine, Member,
         Partner, RejoinBody, TokenAccepted, retention_notice,
     },
-    clock,
     config::RUNTIME,
     init::Domain,
 };
@@ -29,6 +28,7 @@ use rear_proto::{
     partner::PartnerToken,
 };
 use serde_json::{Value, json};
+use system::clock;
 use tokio::time::timeout;
 
 use super::{

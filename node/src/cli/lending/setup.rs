@@ -7,13 +7,13 @@ use clap::Args;
 use client::{Client, routes, wait};
 use daemon::{
     api::schema::{ClusterStatus, EngineState, NodeRole, Status},
-    clock::Stopwatch,
     config::{Config, ContainerEngine},
     data_dir::DataDir,
     init::{self, Domain, Programs},
     measure,
 };
 use kernel::ip_of;
+use system::clock::Stopwatch;
 
 use crate::{
     cells::Cell as _,

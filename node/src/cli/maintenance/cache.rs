@@ -3,13 +3,11 @@
 use std::time::UNIX_EPOCH;
 
 use client::{packing, routes};
-use daemon::{
-    api::schema::{DeleteFoldersBody, KeptFolder},
-    clock,
-};
+use daemon::api::schema::{DeleteFoldersBody, KeptFolder};
 use kernel::Time;
 use packages::Cached;
 use serde::Serialize;
+use system::clock;
 
 use crate::{
     cells::{Cell as _, ago, size},

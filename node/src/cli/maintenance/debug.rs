@@ -9,10 +9,12 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use client::routes::{self, ApiPath};
-use daemon::{api::schema::Intent, clock, layout::Redaction};
+use daemon::api::schema::Intent;
 use flate2::{Compression, write::GzEncoder};
 use futures::future::join_all;
+use layout::Redaction;
 use serde_json::Value;
+use system::clock;
 
 use super::doctor;
 use crate::{

@@ -1,10 +1,8 @@
 //! The lines about a pool in `status` and `pool`.
 
-use daemon::{
-    api::schema::{LabState, Pool},
-    clock,
-};
+use daemon::api::schema::{LabState, Pool};
 use kernel::Span;
+use system::clock;
 
 use crate::cells::{Cell as _, ago, listed};
 

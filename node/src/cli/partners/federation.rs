@@ -6,17 +6,14 @@ use anyhow::Context as _;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::{Args, Subcommand};
 use client::{Client, read, routes};
-use daemon::{
-    api::schema::{
-        CreateFederationBody, Federation, FederationDeleted, FederationPhase, ProposeBody, Proposed, StatuteBody,
-        VoteBody,
-    },
-    text,
+use daemon::api::schema::{
+    CreateFederationBody, Federation, FederationDeleted, FederationPhase, ProposeBody, Proposed, StatuteBody, VoteBody,
 };
 use federation::governance::{DecisionLog, GovernanceError};
 use kernel::Span;
 use rear_proto::{Signed, governance::Decision, wire::codec};
 use serde_json::{Value, json};
+use system::text;
 
 use crate::{
     cells::{Cell, count, short_id},

@@ -5,7 +5,6 @@ use std::{path::PathBuf, time::Duration};
 use anyhow::Context as _;
 use clap::Args;
 use daemon::{
-    clock::{self, Stopwatch},
     containers::{self, RUNTIME},
     host::AgentHandle,
     measure,
@@ -18,6 +17,7 @@ use slurm::{
     reports::Reports,
     scratch::{self, Scratch},
 };
+use system::clock::{self, Stopwatch};
 use tokio::time::sleep;
 
 use super::{

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 use daemon::{
-    clock,
     containers::RUNTIME,
     host::AgentHandle,
     measure::{self, MEMORY_STEP, Machine},
@@ -19,6 +18,7 @@ use slurm::{
     scratch::Scratch,
     submitter::{LOOK_INTERVAL, Submitter},
 };
+use system::clock;
 use tokio::{signal::unix::SignalKind, time::sleep};
 
 use super::{
@@ -131,7 +131,7 @@ fn offer(args: &AutoArgs, time_limit: Option<Span>) -> Offer {
         pods: Quantity::units(args.cpu.into()),
         storage: Quantity::bytes(ASSUMED_DISK),
     };
-    let mut offer = Machine { architecture: measure::architecture().to_owned(), free }.offer(vec![RUNTIME.to_owned()]);
+    let mut offer = Machine { architecture: system::architecture().to_owned(), free }.offer(vec![RUNTIME.to_owned()]);
     mark_on_demand(&mut offer.properties);
     if let Some(time_limit) = time_limit {
         expected_lifetime(time_limit).write(&mut offer.properties);

@@ -42,7 +42,7 @@ pub(super) struct Description {
 pub(super) fn read_token(file: &Path) -> anyhow::Result<Token> {
     let remedy =
         "save the token from `tombolo domain invite --temporary` there, or name another file with --invitation";
-    let text = daemon::text::read(file, daemon::text::DOCUMENT)
+    let text = system::text::read(file, system::text::DOCUMENT)
         .with_context(|| format!("cannot read {} ({remedy})", file.display()))?;
     text.trim().parse().with_context(|| format!("{} has no invitation ({remedy})", file.display()))
 }

@@ -10,12 +10,10 @@ use client::{
     routes,
     volumes::fetch,
 };
-use daemon::{
-    api::schema::{Condition, Intent, Phase, ServiceNames},
-    clock::Stopwatch,
-};
+use daemon::api::schema::{Condition, Intent, Phase, ServiceNames};
 use kernel::{IntentId, Span};
 use serde_json::json;
+use system::clock::Stopwatch;
 
 use super::{
     intents::{is_live, notes_of_kept},

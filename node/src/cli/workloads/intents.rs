@@ -2,11 +2,11 @@
 
 use clap::{Args, Subcommand};
 use client::{names, read, routes};
-use daemon::{
-    api::schema::{Condition, Intent, IntentEvent, Phase, ReplicaUsage, Status, Step, Submitted, Usage, Workload},
-    clock,
+use daemon::api::schema::{
+    Condition, Intent, IntentEvent, Phase, ReplicaUsage, Status, Step, Submitted, Usage, Workload,
 };
 use federation::WarningKind;
+use system::clock;
 
 use super::services;
 use crate::{

@@ -8,12 +8,10 @@ use client::{
     read,
     routes::{self, Route},
 };
-use daemon::{
-    api::schema::{Condition, Intent, Machine, MoveBody, Pool, ServiceNames, Submitted, retention_notice},
-    clock::Stopwatch,
-};
+use daemon::api::schema::{Condition, Intent, Machine, MoveBody, Pool, ServiceNames, Submitted, retention_notice};
 use kernel::{IntentId, Span};
 use serde_json::json;
+use system::clock::Stopwatch;
 
 use super::{
     services,

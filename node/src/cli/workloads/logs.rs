@@ -17,11 +17,9 @@ use client::{
     read,
     routes::{self, Route},
 };
-use daemon::{
-    api::schema::{ApiError, Intent, LogLine, LogStream, Logs},
-    clock::Stopwatch,
-};
+use daemon::api::schema::{ApiError, Intent, LogLine, LogStream, Logs};
 use serde_json::Value;
+use system::clock::Stopwatch;
 
 use super::{job, services};
 use crate::{

@@ -9,13 +9,13 @@ use client::{
     logins::Logins,
 };
 use compose::env_file::{self, Dialect, Written};
-use daemon::text;
 use orchestrator::intent::{Constraints, Port, Protocol};
 use rear_proto::{
     Selector,
     selector::{Bounds, Field, Filter, WordTest},
 };
 use serde::Serialize;
+use system::text;
 
 use crate::cli::paths;
 

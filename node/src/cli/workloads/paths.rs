@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use client::{Client, wait};
-use daemon::{
-    api::schema::{ServicePath, ServiceRoute},
-    clock::Stopwatch,
-};
+use daemon::api::schema::{ServicePath, ServiceRoute};
 use kernel::IntentId;
+use system::clock::Stopwatch;
 
 use super::services;
 use crate::{cells::Cell as _, terminal};

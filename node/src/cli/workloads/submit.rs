@@ -23,17 +23,13 @@ use client::{
     intents::is_taken,
     submission::{Document, Plan, Request, SubmitOptions, Submitted},
 };
-use daemon::{
-    api::schema::Applied,
-    clock::Stopwatch,
-    data_dir::home,
-    documents::{self, Described, Origin, Source},
-    text,
-};
+use daemon::api::schema::Applied;
+use documents::{Described, Origin, Source};
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
 use orchestrator::intent::{Component, DEFAULT_WAIT, Image, Intent};
 use rear_proto::user::UserName;
+use system::{clock::Stopwatch, home, text};
 
 use self::{
     compose::ComposeArgs,

@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 use client::{PatientClient, intents::next_change, names, read, routes};
-use daemon::{
-    api::schema::{Intent, Phase},
-    clock::Stopwatch,
-};
+use daemon::api::schema::{Intent, Phase};
 use kernel::Span;
+use system::clock::Stopwatch;
 use tokio::time::timeout;
 
 use super::{intents, volume::bring_home};

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
-use daemon::clock::Stopwatch;
 use futures::future::join_all;
 use kernel::Span;
 use parking_lot::{Mutex, MutexGuard};
 use simulations::outcome::Violation;
+use system::clock::Stopwatch;
 use tokio::{
     sync::Notify,
     time::{sleep, timeout},

@@ -12,7 +12,6 @@ use anyhow::Context as _;
 use daemon::{
     api::schema::{ApiError, Candidate, Peer},
     audit,
-    clock::Stopwatch,
 };
 use futures::{
     future::{BoxFuture, join_all},
@@ -25,6 +24,7 @@ use simulations::{
     run::Progress,
     scenario::Placement,
 };
+use system::clock::Stopwatch;
 use tokio::time::{sleep, timeout};
 
 use super::{

@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use agent::Managers;
 use daemon_channels::tunnel::{PodPlace, Tunnels};
-use daemon_host::clock::Stopwatch;
 use daemon_library::Library;
 use futures::{StreamExt as _, future::join_all, stream};
 use kernel::{Span, Time};
 use parking_lot::Mutex;
+use system::clock::Stopwatch;
 use vfabric::messages::Instance;
 
 use super::history::Reading;

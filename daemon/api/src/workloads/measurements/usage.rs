@@ -3,12 +3,13 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use agent::Managers;
-use daemon_host::{clock::Stopwatch, host::NodeStopping};
+use daemon_host::host::NodeStopping;
 use daemon_http::body::Path;
 use daemon_views::capacity;
 use futures::{StreamExt as _, stream};
 use kernel::{IntentId, Span, Time};
 use orchestrator::view::Running;
+use system::clock::Stopwatch;
 
 use super::history::POINT_INTERVAL;
 use crate::{

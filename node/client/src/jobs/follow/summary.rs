@@ -1,7 +1,7 @@
 //! The end of following a job: the last notes, and its removal.
 
 use anyhow::Context as _;
-use daemon::api::schema::Results;
+use daemon_schema::Results;
 
 use super::{Follower, View};
 use crate::{

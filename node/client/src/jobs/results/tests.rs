@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use daemon::api::schema::{Failure, FailureCause, ResultArchive};
+use daemon_schema::{Failure, FailureCause, ResultArchive};
 use kernel::Digest;
 use tar::{EntryType, Header};
 

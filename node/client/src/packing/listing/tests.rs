@@ -127,7 +127,7 @@ fn credentials_need_a_decision_unless_they_are_installed() {
 #[test]
 fn own_secrets_stay_whatever_the_rules_say() {
     let project = Project::new("main.py .a/b/ledger .a/b/node.key .a/b/bundles/1 other/node.key link>.a/b/bundles/1");
-    let token = daemon::data_dir::new_token();
+    let token = format!("tombolo-token-{}", "0123456789abcdef".repeat(4));
     project.write("notes", &token);
     project.ignore("!* !.a/b/bundles/1 .tomboloignore");
     let followed = || project.sent_by("", |undecided| Walk::new(Purpose::Input, true, undecided));

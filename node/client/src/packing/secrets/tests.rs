@@ -117,7 +117,7 @@ fn public_keys_examples_and_mentions_are_no_secrets() {
 #[test]
 fn own_secrets_are_found_alone_and_among_other_text() {
     let hex = hex();
-    for token in [daemon::data_dir::new_token(), format!("tombolo-key-{hex}"), format!("tombolo-partner-{BASE64}")] {
+    for token in [format!("tombolo-token-{hex}"), format!("tombolo-key-{hex}"), format!("tombolo-partner-{BASE64}")] {
         let utf16: Vec<_> = format!("\u{feff}{token}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(found("photo.jpg", format!("{token}\n")), Some(Secret::Own));
         assert_eq!(found("a", utf16), Some(Secret::Own));

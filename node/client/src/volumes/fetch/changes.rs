@@ -18,8 +18,8 @@ use std::{
 use anyhow::Context as _;
 use archive::{Details, Entry, Kind};
 use compose::SINGLE_FILE;
-use daemon::layout::{EARLIER, Place, Scope, is_trusted};
 use kernel::Digest;
+use layout::{EARLIER, Place, Scope, is_trusted};
 use pod_files::merge::{Fetched, RECORD, Record, digest_of_record, digest_of_symlink, is_reserved};
 use serde::{Deserialize, Serialize};
 

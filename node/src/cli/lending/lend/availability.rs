@@ -3,13 +3,11 @@
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use client::{Client, error::NoDaemon, routes, wait};
-use daemon::{
-    api::schema::{LendingStatus, LendingTermsBody, PauseBody, Status},
-    clock,
-};
+use daemon::api::schema::{LendingStatus, LendingTermsBody, PauseBody, Status};
 use jiff::{SignedDuration, Zoned, civil};
 use kernel::Span;
 use rear::{DEFAULT_NOTICE, Hours, MAX_NOTICE};
+use system::clock;
 
 use crate::{
     cells,

@@ -8,11 +8,12 @@ use client::{Client, routes};
 use daemon::{
     api::schema::Flavour,
     config::{Config, ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_setting},
-    data_dir::{DataDir, home},
+    data_dir::DataDir,
     measure,
     overrides::Setting,
 };
 use rear_proto::{Kind, library::Reference, price::Rate};
+use system::home;
 
 use crate::{
     cli::{arguments::hosts::with_package_hosts, lending::setup, process::settings::Settings},

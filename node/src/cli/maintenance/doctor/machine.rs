@@ -7,7 +7,8 @@ use std::{
     time::Duration,
 };
 
-use daemon::{clock::Stopwatch, config::Config, data_dir::DataDir, measure, open_files};
+use daemon::{config::Config, data_dir::DataDir, measure, open_files};
+use system::clock::Stopwatch;
 
 use super::Check;
 use crate::cli::{Global, process::settings::Settings, system_node};

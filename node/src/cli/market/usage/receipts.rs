@@ -4,14 +4,12 @@ use std::{collections::BTreeMap, path::Path};
 
 use anyhow::{Context as _, bail};
 use client::routes::{self, Route};
-use daemon::{
-    api::schema::{ApiError, Partner, Receipt, ReceiptSide, SignedHours, UsageSigned},
-    text,
-};
+use daemon::api::schema::{ApiError, Partner, Receipt, ReceiptSide, SignedHours, UsageSigned};
 use federation::receipt::exceeds;
 use kernel::{DomainKey, Time};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
+use system::text;
 
 use super::figures::rounded;
 use crate::{

@@ -1,11 +1,9 @@
 //! The tables of intents and jobs.
 
 use client::routes;
-use daemon::{
-    api::schema::{Condition, Intent, ReplicaStatus},
-    clock,
-};
+use daemon::api::schema::{Condition, Intent, ReplicaStatus};
 use kernel::Time;
+use system::clock;
 
 use super::{NOTHING, Table, empty::EmptyTable};
 use crate::{

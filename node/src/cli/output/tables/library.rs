@@ -1,10 +1,8 @@
 //! The tables of the library.
 
 use client::{names, routes};
-use daemon::{
-    api::schema::{KeptFolder, LibrarySubscription, Revision},
-    clock,
-};
+use daemon::api::schema::{KeptFolder, LibrarySubscription, Revision};
+use system::clock;
 
 use super::{
     Table,

@@ -1,11 +1,9 @@
 //! The tables of loans and of evicted workloads.
 
 use client::routes;
-use daemon::{
-    api::schema::{Eviction, LoanDirection, LoanState, LoanStatus},
-    clock,
-};
+use daemon::api::schema::{Eviction, LoanDirection, LoanState, LoanStatus};
 use kernel::{Quantity, Resource};
+use system::clock;
 
 use super::{
     NOTHING, Table,

@@ -1,10 +1,8 @@
 //! The table of running workloads.
 
 use client::routes;
-use daemon::{
-    api::schema::{Condition, RunState, RunningWorkload, StoredWorkload},
-    clock,
-};
+use daemon::api::schema::{Condition, RunState, RunningWorkload, StoredWorkload};
+use system::clock;
 
 use super::{
     Table,

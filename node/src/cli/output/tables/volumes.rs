@@ -1,10 +1,8 @@
 //! The tables of volumes.
 
 use client::routes;
-use daemon::{
-    api::schema::{HostedVolume, Volume},
-    clock,
-};
+use daemon::api::schema::{HostedVolume, Volume};
+use system::clock;
 
 use super::{
     Table,

@@ -6,10 +6,8 @@ use client::{
     jobs::{Selection, stored, write_checkpoints},
     routes,
 };
-use daemon::{
-    api::schema::{Checkpoint, Intent, StoredResults},
-    clock,
-};
+use daemon::api::schema::{Checkpoint, Intent, StoredResults};
+use system::clock;
 
 use super::preview::note;
 use crate::{

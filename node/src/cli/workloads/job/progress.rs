@@ -7,12 +7,10 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon::{
-    api::schema::{Failure, FailureCause, Intent, SlotPrice, Tasks},
-    clock::Stopwatch,
-};
+use daemon::api::schema::{Failure, FailureCause, Intent, SlotPrice, Tasks};
 use indicatif::{ProgressBar, ProgressStyle};
 use rear_proto::price::Money;
+use system::clock::Stopwatch;
 
 use crate::cli::{
     cells::{Cell, count, full_name, short_node_id},

@@ -20,10 +20,8 @@ use client::{
     volumes::fetch,
 };
 use compose::{Building, Found, Kind, LargeMount, Machine, Member, Permitted, Project, Sent};
-use daemon::{
-    documents::{self, Described, Source},
-    text,
-};
+use documents::{Described, Source};
+use system::text;
 
 use super::MAX_FILE;
 use crate::{

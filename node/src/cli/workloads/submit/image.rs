@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 use anyhow::anyhow;
 use clap::Args;
 use client::packages::Packages;
-use daemon::documents::{Described, Origin};
+use documents::{Described, Origin};
 use kernel::Quantity;
 use orchestrator::{
     intent::{Constraints, DataRules, IMAGE_CPU, IMAGE_MEMORY, Intent, MAX_REPLICAS, PACKAGES_FOLDER, PERMITTED_HOSTS},

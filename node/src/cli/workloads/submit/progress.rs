@@ -6,11 +6,9 @@ use std::{
 };
 
 use client::{Client, intents::next_change, read};
-use daemon::{
-    api::schema::{Condition, Intent, Phase, ReplicaStatus, Step, Workload},
-    clock::{self, Stopwatch},
-};
+use daemon::api::schema::{Condition, Intent, Phase, ReplicaStatus, Step, Workload};
 use kernel::{IntentId, Span};
+use system::clock::{self, Stopwatch};
 
 use crate::{
     cells::{self, Cell, count},

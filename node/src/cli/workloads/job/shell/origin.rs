@@ -11,8 +11,9 @@ use std::{
 use anyhow::{Context as _, ensure};
 use clap::{ArgMatches, Args, Command, FromArgMatches, parser::ValueSource};
 use client::{jobs::record::new_salt, packing};
-use daemon::{api::schema::ShellOptions, layout::value_digest};
+use daemon::api::schema::ShellOptions;
 use kernel::{Digest, IntentId};
+use layout::value_digest;
 use serde::{Deserialize, Serialize};
 
 use super::ShellArgs;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
 use compose::Project;
-use daemon::documents::{Described, Origin};
+use documents::{Described, Origin};
 use kernel::Quantity;
 use manifests::{InvalidManifests, Note};
 use orchestrator::{

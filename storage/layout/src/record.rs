@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, path::Path};
 
 use daemon_schema::{JobOrigin, JobRecord, RecordStatus, ValueList};
+use intent::{Image, Intent, OutKind, Workload};
 use kernel::Digest;
-use orchestrator::intent::{Image, Intent, OutKind, Workload};
 use rear_proto::{
     library::Reference,
     pod::{self, VolumeSource},
@@ -49,7 +49,7 @@ pub fn recorded_values(status: &RecordStatus) -> Values {
 
 /// Returns the `spec` of an intent file with the job alone. `sources` are those of its current input. It still has the
 /// secrets of the command.
-pub(crate) fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[String]) -> Option<Value> {
+pub fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[String]) -> Option<Value> {
     let (component, tasks) = intent.job()?;
     let workload = &component.workload;
     let worker = tasks.worker.clone().unwrap_or_default();

@@ -7,17 +7,17 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use compose::{Machine, Memory, Project, Sent};
-use kernel::Digest;
-use manifests::{Application, Note};
-use orchestrator::{
-    intent::Intent,
+use intent::{
+    Intent,
     parse::{self, JobFiles},
 };
+use kernel::Digest;
+use manifests::{Application, Note};
 
 /// An intent with comments, which runs as it is.
-pub const EXAMPLE: &str = include_str!("../../ui/example.yaml");
+pub const EXAMPLE: &str = include_str!("example.yaml");
 /// The component of the first example, so that it runs from any folder.
-const HELLO: &[u8] = include_bytes!("../../../../examples/hello.wasm");
+const HELLO: &[u8] = include_bytes!("../../../examples/hello.wasm");
 /// Linux reserves the ports below this one for root, unless it is set up otherwise.
 const FIRST_FREE_PORT: u16 = 1024;
 

@@ -1,6 +1,7 @@
 //! The files and folders of a data directory beside the ledger and the keys: their shapes, and the consequences of their loss.
 //!
-//! Each start checks the shapes (`repairs.rs`), and the owner of each file checks its content. `docs/reference/configuration.md` has the same list.
+//! Each start checks the shapes (`daemon/files/src/repairs.rs`), and the owner of each file checks its content.
+//! `docs/reference/configuration.md` has the same list.
 
 /// A file or folder of the data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,10 +91,10 @@ pub const ENTRIES: &[Entry] = {
                  certificate is no longer accepted automatically",
             ),
         ),
-        entry(ledger::store::TABLES, Own, Rebuilt),
+        entry("tables", Own, Rebuilt),
         entry("tables.old", Own, Transient),
         entry("ledger.new", Unread, Transient),
-        entry(ledger::LEDGER_COPY, Unread, Transient),
+        entry("ledger.before-upgrade", Unread, Transient),
         entry("lock", Unread, Transient),
         entry("daemon.lock", Unread, Transient),
         entry("autostart.sh", Unread, Transient),

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use orchestrator::intent::{Out, OutKind};
+use intent::{Out, OutKind};
 use worker::{Pattern, sqlite};
 
 use super::{Place, Scope};

@@ -9,7 +9,7 @@
 
 mod destinations;
 mod places;
-pub(crate) mod record;
+mod record;
 mod redaction;
 mod secret_names;
 mod secrets;
@@ -27,7 +27,7 @@ use worker::archive::Hashing;
 pub use self::{
     destinations::{Destinations, FAILED, TABLE},
     places::{EARLIER, Harmless, MAX_NAME, Place, Scope, beside, is_trusted},
-    record::{RECORD, digest_text, program, record_text, recorded_values, symlink_text, variables},
+    record::{RECORD, digest_text, program, record_text, recorded_values, spec, symlink_text, variables},
     redaction::{Redaction, UNNAMED_LOGIN, hidden_names, redact, restore, value_digest},
     table::{HEADER, Table},
 };
@@ -35,8 +35,9 @@ pub use self::{
 /// The file with the id of the job, and the number of its numbered folders.
 pub const OWNER: &str = ".tombolo-job";
 /// The most bytes of all names in an archive, which stay in memory until its end. Each counts as at least `MIN_NAME`.
-pub(crate) const MAX_NAMES: usize = 1 << 30;
-pub(crate) const MIN_NAME: usize = 256;
+pub const MAX_NAMES: usize = 1 << 30;
+/// The memory that even a short name takes.
+pub const MIN_NAME: usize = 256;
 
 /// Returns the contents of [`OWNER`].
 pub fn owner_text(job: IntentId, count: u32) -> String {
