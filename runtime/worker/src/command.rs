@@ -6,7 +6,10 @@ use std::{io, path::Path};
 
 use rear_proto::tasks::NUMBER_PLACEHOLDER;
 
-use crate::shell::{self, Context, Delimiter};
+use crate::{
+    bash,
+    shell::{self, Context, Delimiter},
+};
 
 pub(crate) const SHELLS: [&str; 7] = ["sh", "bash", "dash", "ash", "zsh", "ksh", "mksh"];
 
@@ -89,13 +92,7 @@ impl Task<'_> {
     }
 
     fn words(&self, command: &[String], is_inlined: fn(&str) -> bool) -> io::Result<Vec<String>> {
-        let mut command = command.to_vec();
-        // An entrypoint such as `bash -lc` takes the script itself.
-        if let Some(&at) = scripts_of(&command).first()
-            && matches!(&command[at..], [shell, option, _] if shell == "sh" && option == "-c")
-        {
-            command.drain(at..at + 2);
-        }
+        let mut command = behind_entrypoint(command.to_vec());
         let scripts = scripts_of(&command);
         if !self.values.is_empty() && !command.iter().flat_map(|word| names(word)).any(|name| self.knows(name)) {
             match scripts.last().filter(|at| **at + 1 == command.len()) {
@@ -138,6 +135,7 @@ impl Task<'_> {
     fn script(&self, script: &str, is_inlined: fn(&str) -> bool) -> io::Result<String> {
         let mut variables = Vec::new();
         let mut is_misread = false;
+        let mut is_evaluated = false;
         let replaced = self.replace(script, |before, after, words| {
             let contexts = shell::contexts_after(before);
             let context = contexts.last().unwrap_or(&Context::Commands(None));
@@ -150,6 +148,9 @@ impl Task<'_> {
                     || contexts.contains(&Context::Commands(Some('`'))) && value.contains(['`', '\\']);
                 return before.push_str(&value);
             }
+            // In arithmetic, bash runs the commands in an array's subscript, even if that comes from a variable.
+            let has_subscript = words.iter().any(|word| word.contains('[') && word.contains(['$', '`']));
+            is_evaluated |= has_subscript && contexts.contains(&Context::Arithmetic);
             // A backslash must not escape the start of the reference.
             if (before.len() - before.trim_end_matches('\\').len()) % 2 == 1 && *context != Context::SingleQuotes {
                 if matches!(context, Context::Commands(_) | Context::Parameter(false)) {
@@ -187,6 +188,9 @@ impl Task<'_> {
                  from its delimiter (<<EOF instead of <<'EOF')",
             ));
         }
+        if is_evaluated {
+            return Err(io::Error::other("the task's value can't be inserted into `((…))`, because it isn't a number"));
+        }
         // The script sets them itself, because a program such as `env -i` or `sudo` may clear its environment.
         let exports =
             variables.iter().enumerate().map(|(index, word)| format!("export {}={}; ", variable(index), quoted(word)));
@@ -210,6 +214,21 @@ fn takes_argument(script: &str) -> bool {
         && !matches!(shell::contexts_after(script).last(), Some(Context::HereDocument(_)))
 }
 
+/// Makes a script run behind an entrypoint such as `bash -lc`, which takes its next argument for a script itself.
+fn behind_entrypoint(mut command: Vec<String>) -> Vec<String> {
+    let Some(&at) = scripts_of(&command).first() else { return command };
+    if matches!(&command[at..], [shell, option, _] if shell == "sh" && option == "-c") {
+        command.drain(at..at + 2);
+    } else if bash::position(&command) == Some(at) {
+        if command[..at].iter().any(|word| Path::new(word).ends_with("bash")) {
+            command.drain(at..at + bash::PREFIX.len());
+        } else {
+            command.splice(at..at, [r#"exec "$@""#, "sh"].map(str::to_owned));
+        }
+    }
+    command
+}
+
 /// Returns the indices of the scripts of shells, also behind a program such as `env` or an entrypoint, which may be a shell too.
 fn scripts_of(command: &[String]) -> Vec<usize> {
     let script_of = |shell: usize| {
@@ -221,8 +240,11 @@ fn scripts_of(command: &[String]) -> Vec<usize> {
             has_script |= is_short && option.contains('c');
             let has_value = is_short && option.contains(['o', 'O']) || matches!(option, "-rcfile" | "-init-file");
             at += 1 + usize::from(has_value);
+            if option == "-" {
+                break;
+            }
         }
-        has_script.then_some(at)
+        (has_script && at < command.len()).then_some(at)
     };
     (0..command.len()).filter_map(script_of).collect()
 }
@@ -312,6 +334,20 @@ mod tests {
                 assert_eq!(printed(&[entrypoint, &["sh", "-c", script]].concat(), value), value, "{entrypoint:?}");
             }
         }
+    }
+
+    #[test]
+    fn script_for_bash_runs_in_bash_behind_any_entrypoint() {
+        for entrypoint in [&[][..], &["env"], &["/bin/sh", "-c"], &["/bin/bash", "-ec"]] {
+            let command = [entrypoint, &bash::PREFIX, &["printf %s {1..3}"]].concat();
+            assert_eq!(printed(&command, "it's  $HOME"), "123it's  $HOME", "{entrypoint:?}");
+        }
+    }
+
+    #[test]
+    fn value_is_no_code_in_arithmetic() {
+        let command = ["bash", "-c", "echo $(({} + 1))"].map(str::to_owned);
+        assert!(Task { number: 1, values: vec![(None, "a[$(echo b)]")] }.invocation(&command).is_err());
     }
 
     fn printed(command: &[&str], value: &str) -> String {

@@ -28,7 +28,10 @@ pub(crate) struct Member {
     pub(crate) id: i32,
     pub(crate) parent: i32,
     pub(crate) is_stopped: bool,
-    group: i32,
+    pub(crate) is_asleep: bool,
+    /// The processor time of its threads and of the children that it has waited for, in clock ticks.
+    pub(crate) ticks: u64,
+    pub(crate) group: i32,
     /// The signals that it has handlers for, as bits.
     caught: u64,
 }
@@ -39,7 +42,7 @@ impl Member {
     }
 
     /// Returns whether its standard input is the output of another process.
-    fn reads_from(&self, other: &Self) -> bool {
+    pub(crate) fn reads_from(&self, other: &Self) -> bool {
         let pipe = |of: &Self, number: u8| {
             fs::read_link(format!("/proc/{}/fd/{number}", of.id)).ok().filter(|target| target.is_relative())
         };
@@ -48,8 +51,16 @@ impl Member {
 
     /// Returns whether a program above it handles SIGTERM. A training can't finish its step once its data loaders are dead.
     fn is_managed(&self, all: &[Self]) -> bool {
-        let parent = |child: &&Self| all.iter().find(|process| process.id == child.parent);
-        std::iter::successors(parent(&self), parent).take(all.len()).any(Self::handles_stop)
+        self.ancestors(all).any(Self::handles_stop)
+    }
+
+    pub(crate) fn descends_from(&self, other: &Self, all: &[Self]) -> bool {
+        self.ancestors(all).any(|ancestor| ancestor.id == other.id)
+    }
+
+    fn ancestors<'a>(&self, all: &'a [Self]) -> impl Iterator<Item = &'a Self> {
+        let find = |id| all.iter().find(move |process| process.id == id);
+        std::iter::successors(find(self.parent), move |child| find(child.parent)).take(all.len())
     }
 
     /// Returns whether the worker isn't allowed to signal it.
@@ -270,6 +281,8 @@ fn processes() -> impl Iterator<Item = Member> {
         name: stat.comm,
         id: stat.pid,
         is_stopped: matches!(stat.state, 'T' | 't'),
+        is_asleep: stat.state == 'S',
+        ticks: stat.utime + stat.stime + stat.cutime.unsigned_abs() + stat.cstime.unsigned_abs(),
         parent: stat.ppid,
         group: stat.pgrp,
         caught: stat.sigcatch,

@@ -30,12 +30,14 @@
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
 //! | `baseline.rs`, `snapshot.rs` | the state in which each task starts; recording and restoring its files |
 //! | `command.rs`, `shell.rs`, `values.rs` | the command of a task; quoting in its script; the values that it may contain |
+//! | `bash.rs`, `leftovers.rs` | the shell that runs a script; the processes that a task leaves running |
 //! | `folder.rs`, `listing.rs` | the working folder; lists of its files |
 //! | `archive.rs`, `checkpoints.rs` | archives of files; those that a task saves while it runs |
 
 pub mod archive;
 mod autosave;
 mod baseline;
+pub mod bash;
 mod checkpoints;
 mod clock;
 pub mod command;
@@ -46,6 +48,7 @@ mod folder;
 mod ipc;
 mod journal;
 mod kernel_files;
+mod leftovers;
 mod listing;
 mod memory_kills;
 pub mod messages;

@@ -35,7 +35,8 @@ use crate::{
     clock,
     command::Invocation,
     diagnosis,
-    family::{Family, KILL_TIMEOUT, Member, OpenFiles, Others, names},
+    family::{Family, KILL_TIMEOUT, OpenFiles, Others, names},
+    leftovers::{EXIT_GRACE, Leftovers},
     memory_kills::{Kill, KillWatch},
     pause::Pause,
     program::own_command,
@@ -54,13 +55,13 @@ const GRACE_PARTS: u32 = 3;
 const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
 /// The same without a control group, where each measurement reads files of all processes.
 const UNMANAGED_MEMORY_INTERVAL: Duration = Duration::from_millis(100);
-/// The time that the children of a finished program get to exit by themselves, as the readers of its output do.
-const CHILDREN_GRACE: Duration = Duration::from_millis(500);
 /// The largest pipe that Linux allows by default, so that one read empties it.
 const MAX_PIPE: usize = 1 << 20;
 /// The exit codes of shells for a program that is missing, and for one that can't be started.
 pub(crate) const NOT_FOUND: i32 = 127;
 pub(crate) const NOT_EXECUTABLE: i32 = 126;
+/// The exit code of a task whose command has succeeded, but whose other processes were killed before they could finish.
+const UNFINISHED: i32 = 1;
 /// Shells add this to the number of the signal that has ended a program.
 const SIGNALLED: i32 = 128;
 
@@ -221,7 +222,7 @@ impl Process<'_> {
             cut: Cut::default(),
             peak_memory: None,
         };
-        let (status, cut_off, halt) = thread::scope(|scope| {
+        let (status, leftovers, halt) = thread::scope(|scope| {
             let watcher = thread::Builder::new().spawn_scoped(scope, || self.watch(&mut watched, pipes))?;
             let may_exit = || stop.get().is_none_or(|stop| clock::now() < stop.deadline + KILL_TIMEOUT);
             let status = reaping::wait_while(family.leader, may_exit);
@@ -233,24 +234,29 @@ impl Process<'_> {
                     let _ = stop.set(Stop { cause: Cause::Lost, grace, deadline: clock::now() + grace });
                 }
             }
-            let halt = (self.halt)();
+            let mut halt = (self.halt)();
             has_exited.store(true, Ordering::Relaxed);
-            let deadline = stop.get().map_or_else(|| clock::now() + CHILDREN_GRACE, |stop| stop.deadline);
-            let cut_off = if self.keeps_children { Vec::new() } else { family.wait_until(deadline) };
-            if !cut_off.is_empty() {
+            let has_succeeded = matches!(&status, Ok(Some(status)) if status.exit_status() == Some(0));
+            let leftovers = match stop.get() {
+                _ if self.keeps_children => Leftovers::default(),
+                Some(stop) => Leftovers::at(stop.deadline, family),
+                None if has_succeeded && !self.is_shell() => Leftovers::after_grace(family, || (self.halt)().is_some()),
+                None => Leftovers::at(clock::now() + EXIT_GRACE, family),
+            };
+            if !leftovers.members.is_empty() {
+                halt = halt.or_else(self.halt);
                 cut = family.written_files();
                 family.kill();
             }
             has_ended.store(true, Ordering::Relaxed);
             watcher.thread().unpark();
-            io::Result::Ok((status?, cut_off, halt))
+            io::Result::Ok((status?, leftovers, halt))
         })?;
-        let survivors = if cut_off.is_empty() { Vec::new() } else { family.members() };
+        let survivors = if leftovers.members.is_empty() { Vec::new() } else { family.members() };
         let has_survivors = !survivors.is_empty();
         if has_survivors {
             note(self.output, &format!("cannot kill processes that the task left running ({})", names(&survivors)))?;
         }
-        let fate = if has_survivors { "couldn't be killed" } else { "were killed" };
         let kill = watched.kills.check(clock::now(), watched.peak_memory);
         let is_shortage = kill == Some(Kill::Shortage);
         let lacked_memory = kill == Some(Kill::OwnLimit) && !self.is_shell();
@@ -266,7 +272,7 @@ impl Process<'_> {
             None if matches!(halt, Some(Halt::Interrupt(_))) => Some(Cause::Lost),
             None if is_shortage => Some(Cause::Lost),
             None if lacked_memory => Some(Cause::OutOfMemory),
-            None => self.judge(status, if has_survivors { &[] } else { &cut_off })?,
+            None => self.judge(status, &leftovers, has_survivors)?,
         };
         let is_overdue =
             |stop: &Stop| stop.cause == Cause::Lost && !stop.grace.is_zero() && stop.deadline <= clock::now();
@@ -277,6 +283,12 @@ impl Process<'_> {
         watched.cut.add_killed(cut);
         let is_orderly = kill.is_none() && !has_survivors && stop.get().is_some();
         let peak_memory = lacked_memory.then(diagnosis::memory_limit).flatten().or(watched.peak_memory);
+        let mut notes = Vec::new();
+        if was_too_slow {
+            notes.push(diagnosis::TOO_SLOW.to_owned());
+        } else if !leftovers.members.is_empty() && failure != Some(Cause::Lost) {
+            notes.push(leftovers.summary(has_survivors));
+        }
         Ok(Ended {
             failure,
             is_shortage: is_shortage && failure == Some(Cause::Lost),
@@ -284,30 +296,29 @@ impl Process<'_> {
             has_survivors,
             peak_memory,
             cut: is_orderly.then_some(watched.cut),
-            notes: Vec::from_iter(
-                (!cut_off.is_empty() && failure != Some(Cause::Lost))
-                    .then(|| format!("leftover processes {fate}, so results may be incomplete"))
-                    .or_else(|| was_too_slow.then(|| diagnosis::TOO_SLOW.to_owned())),
-            ),
+            notes,
         })
     }
 
     /// Returns the failure of a program that has ended by itself, and notes what its exit code doesn't show.
-    fn judge(&self, status: Option<WaitStatus>, cut_off: &[Member]) -> io::Result<Option<Cause>> {
-        if !cut_off.is_empty() {
-            let names = names(cut_off);
-            let remedy = "to let such processes finish, end the script with `wait`";
-            note(
-                self.output,
-                &format!("killed processes that were still running when the task ended ({names}): {remedy}"),
-            )?;
+    fn judge(
+        &self,
+        status: Option<WaitStatus>,
+        leftovers: &Leftovers,
+        has_survivors: bool,
+    ) -> io::Result<Option<Cause>> {
+        if leftovers.are_unfinished() && !has_survivors {
+            note(self.output, &leftovers.advice())?;
         }
         if let Some(signal) = status.and_then(WaitStatus::terminating_signal) {
             return note(self.output, &diagnosis::killed_by(signal)).map(|()| Some(Cause::Exited(SIGNALLED + signal)));
         }
-        Ok(status
-            .and_then(WaitStatus::exit_status)
-            .map_or(Some(Cause::Crashed), |code| (code != 0).then_some(Cause::Exited(code))))
+        Ok(match status.and_then(WaitStatus::exit_status) {
+            Some(0) if leftovers.are_unfinished() && !self.is_shell() => Some(Cause::Exited(UNFINISHED)),
+            Some(0) => None,
+            Some(code) => Some(Cause::Exited(code)),
+            None => Some(Cause::Crashed),
+        })
     }
 
     /// Stops the program if its time is over, or it must halt.

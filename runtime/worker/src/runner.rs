@@ -20,13 +20,13 @@ use rear_proto::{
 use crate::{
     Settings, autosave,
     baseline::Baseline,
-    checkpoints, clock,
+    bash, checkpoints, clock,
     command::{Invocation, Task},
     diagnosis,
     family::Family,
     folder::{self, Folder, Written},
     messages::{Details, Outcome, Packed, heartbeat, new_id},
-    process::{Ended, Halt, Process, note},
+    process::{Ended, Halt, NOT_FOUND, Process, note},
     refused_hosts,
     result::{self, cause_of},
     resuming,
@@ -224,7 +224,7 @@ impl Runner<'_> {
         }
         if let Some(setup) = self.brief.setup.as_ref().filter(|_| !self.is_set_up) {
             self.folder.iter_mut().for_each(|folder| Arc::make_mut(folder).forget_setup());
-            let words = ["sh", "-c", setup].map(str::to_owned).into();
+            let words = bash::setup_command(setup);
             let Ended { failure, family, is_shortage, .. } =
                 self.start(Invocation { words, variables: Vec::new() }, true)?;
             self.baseline.as_mut().map_or(Ok(()), |baseline| baseline.note_setup(family, failure.is_none()))?;
@@ -298,6 +298,10 @@ impl Runner<'_> {
     }
 
     fn start(&self, mut invocation: Invocation, is_setup: bool) -> io::Result<Ended> {
+        if let Err(error) = bash::adapt(&mut invocation.words) {
+            note(&self.shared.path("output"), &error.to_string())?;
+            return Ok(failed(Cause::Exited(NOT_FOUND)));
+        }
         invocation.variables.extend(self.defaults.iter().cloned());
         let shared = self.shared;
         let process = Process {

@@ -49,7 +49,7 @@ impl Delimiter {
     }
 }
 
-fn ends_word(letter: char) -> bool {
+pub(crate) fn ends_word(letter: char) -> bool {
     " \t\n;&|<>()".contains(letter)
 }
 
@@ -65,6 +65,11 @@ fn has_keyword(before: &str, rest: &str, keyword: &str) -> bool {
 
 /// Returns the contexts of the text that follows `script`, the innermost last.
 pub(crate) fn contexts_after(script: &str) -> Vec<Context> {
+    read(script, |_, _| {})
+}
+
+/// Passes each piece of a script to `visit`, with the innermost context after it. Returns the contexts at the end.
+pub(crate) fn read(script: &str, mut visit: impl FnMut(&str, &Context)) -> Vec<Context> {
     use Context::{Arithmetic, Commands, Comment, DoubleQuotes, EscapingQuotes, HereDocument, Parameter, SingleQuotes};
     let mut open = Vec::new();
     let mut documents = Vec::new();
@@ -116,6 +121,7 @@ pub(crate) fn contexts_after(script: &str) -> Vec<Context> {
             (Commands(_), '\n') => open.extend(documents.drain(..).rev().map(HereDocument)),
             _ => {}
         }
+        visit(&rest[..length], open.last().unwrap_or(&Commands(None)));
         rest = &rest[length..];
     }
     open

@@ -24,8 +24,23 @@ fn signals_and_killed_background_processes_are_named() {
     assert!(failure == Some(Cause::Exited(135)), "{found:?}");
     assert!(found["stderr"].contains("SIGBUS"), "{found:?}");
     let (failure, found) = run("sleep 600 &", brief(&[]));
-    assert!(failure.is_none(), "{found:?}");
+    assert_eq!(failure, Some(Cause::Exited(1)), "{found:?}");
     assert!(found["stderr"].contains("still running"), "{found:?}");
+}
+
+#[test]
+fn background_work_finishes_beside_an_idle_server() {
+    let server = "python3 -c 'import signal, socket; s = socket.create_server((\"127.0.0.1\", 0)); signal.pause()'";
+    let script = format!("{server} | cat & (sleep 2; echo done >out/late) &");
+    assert_eq!(run(&script, brief(&["out"])), (None, files(&[("files/out/late", "done\n")])));
+}
+
+#[test]
+fn setup_runs_in_the_shell_that_it_was_written_for() {
+    for (line, shell) in [("", "sh\n"), (bash::SETUP_LINE, "bash\n")] {
+        let setup = Some(format!("{line}echo $0 >shell"));
+        assert_eq!(run("cat shell", Brief { setup, ..brief(&["out"]) }).1["stdout"], shell);
+    }
 }
 
 #[test]
