@@ -5,14 +5,14 @@ use std::{sync::Arc, time::Duration};
 use anyhow::Context as _;
 use containers::{Containers, ContainersConfig, DiskFloor, Isolation, OutsideMeter, TrialFailure, Verdict};
 use daemon_files::{
-    config::{self, Config, ContainerEngine, add_data_set, add_hosts, add_runtimes},
+    config::{self, Config, ContainerEngine, add_data_set, add_runtimes},
     data_dir::DataDir,
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
 use driver::{Event, backend::Backend, library::Library, network::Network};
 use kubernetes::{ClusterError, Kubernetes, KubernetesConfig, PriorityClasses, RelayConfig};
 use orchestrator::intent::Ability;
-use rear_proto::{Signer, gpu::Device};
+use rear_proto::{Signer, gpu::Device, hosts::AllowedHosts};
 use tokio::sync::{mpsc, watch};
 use vfabric::messages::{EngineState, RuntimeEvent};
 
@@ -41,8 +41,8 @@ pub(crate) struct Environment {
     pub(crate) library: Arc<dyn Library>,
 }
 
-/// Says in the configured offers which parts of borrowers' libraries, which ports and which hosts workloads can use on this node,
-/// and whether it starts workers.
+/// Says in the configured offers which parts of borrowers' libraries and which ports workloads can use on this node, and whether it
+/// starts workers.
 pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernetes>) {
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
     let abilities = match cluster {
@@ -54,11 +54,9 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     };
     config.vfabric.runtimes.extend(abilities.iter().map(|ability| ability.word().to_owned()));
     let data_sets = config.runtime.data_set_folders().unwrap_or_default();
-    let engine = config.runtime.containers;
     for offer in &mut config.offer {
         add_runtimes(offer, &abilities);
         data_sets.keys().for_each(|name| add_data_set(offer, name));
-        add_hosts(offer, &enforceable(&config.runtime.reach, engine), &enforceable(&config.runtime.own_reach, engine));
     }
 }
 
@@ -69,11 +67,14 @@ pub(crate) fn unasked_reach(settings: &config::Runtime) -> Vec<String> {
     if is_isolated { Vec::new() } else { settings.own_reach.clone() }
 }
 
-/// Returns the entries of a list of reachable hosts that an engine can provide. Apptainer gives all of the network, or none.
-fn enforceable(hosts: &[String], engine: ContainerEngine) -> Vec<String> {
-    let is_possible =
-        |entry: &&String| engine != ContainerEngine::Apptainer || *entry == orchestrator::intent::PERMITTED_HOSTS;
-    hosts.iter().filter(is_possible).cloned().collect()
+/// Returns the allowed hosts that the node's engine can provide. Apptainer gives all of the network, or none.
+pub(crate) fn enforceable_hosts(settings: &config::Runtime) -> anyhow::Result<AllowedHosts> {
+    let mut hosts = settings.allowed_hosts().map_err(anyhow::Error::msg)?;
+    if settings.containers == ContainerEngine::Apptainer {
+        hosts.reach.retain(|entry| entry == orchestrator::intent::PERMITTED_HOSTS);
+        hosts.own_reach.retain(|entry| entry == orchestrator::intent::PERMITTED_HOSTS);
+    }
+    Ok(hosts)
 }
 
 fn abilities_of(cluster: &Kubernetes, serves_images: bool) -> Vec<Ability> {

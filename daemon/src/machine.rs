@@ -64,6 +64,7 @@ pub(crate) async fn open(
     config: &mut Config,
     repairs: &Repairs,
 ) -> anyhow::Result<(Platform, Machine)> {
+    config.rear.hosts = containers::enforceable_hosts(&config.runtime)?;
     let signer = data.signer()?;
     let (ledger, store, opened) = storage::open_and_repair(data.path(), repairs)?;
     let old_files = OldFiles::read(data.path(), &signer, &opened.rows)?;

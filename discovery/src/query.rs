@@ -49,7 +49,7 @@ pub(crate) fn filters_before_changes(selector: &Selector, viewer: Viewer) -> Sel
         Filter::Price(_) | Filter::Latency(_) => false,
         Filter::Word(Field::Domain, _) => !is_partner,
         Filter::Word(Field::Property(name), _) if name == ZONE => !is_partner,
-        Filter::Word(..) | Filter::Amount(..) | Filter::Gpu(_) => true,
+        Filter::Word(..) | Filter::Amount(..) | Filter::Gpu(_) | Filter::Reach(_) => true,
     });
     Selector { filters: filters.cloned().collect() }
 }
@@ -69,9 +69,11 @@ pub(crate) fn filters_for_partners(selector: &Selector, viewer: Viewer, domains:
             // A partner's filters on the domain and the zone refer to the rewritten offer.
             Filter::Word(Field::Domain, _) if is_partner => {}
             Filter::Word(Field::Property(ref name), _) if name == ZONE && is_partner => {}
-            Filter::Price(Bounds::AtMost(_)) | Filter::Word(..) | Filter::Amount(..) | Filter::Gpu(_) => {
-                filters.push(filter)
-            }
+            Filter::Price(Bounds::AtMost(_))
+            | Filter::Word(..)
+            | Filter::Amount(..)
+            | Filter::Gpu(_)
+            | Filter::Reach(_) => filters.push(filter),
         }
     }
     Selector { filters }

@@ -338,7 +338,7 @@ impl ViewerFilter<'_> {
                     reach = Resources::default();
                 }
                 lending::show_abroad(&mut changed, &reach);
-                manager_messages::hosts::show_abroad(&mut changed);
+                changed.hosts.own_reach.clear();
                 manager_messages::Ability::show_abroad(&mut changed);
 
                 // Hide which node, or which further partner, the offer really belongs to.

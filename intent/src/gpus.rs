@@ -33,7 +33,7 @@ impl FromStr for GpuFilters {
     fn from_str(text: &str) -> Result<Self, String> {
         let on_gpus = |filter| match filter {
             Filter::Gpu(filter) => Ok(filter),
-            Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) => {
+            Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Reach(_) => {
                 Err(format!("'{filter}' doesn't describe a GPU: use filters such as gpu-memory>=24Gi or gpu-model=L4"))
             }
         };

@@ -76,7 +76,7 @@ pub use gpus::GpuFilters;
 pub use image_needs::{ImageNeeds, PACKAGES_FOLDER, rebuild_remedy};
 pub use kind::Kind;
 pub use local_build::LocalBuild;
-pub use manager_messages::{Ability, Deployment, hosts};
+pub use manager_messages::{Ability, Deployment};
 pub use networks::MAX_SHARED_PORTS;
 pub use order::Condition;
 pub use out::{Out, OutKind};

@@ -1,7 +1,7 @@
 //! Builds the selectors of an intent's requests.
 
 use kernel::{Quantity, Resource};
-use manager_messages::{Program, hosts};
+use manager_messages::Program;
 use rear_proto::{
     Selector,
     folders::DATA_SET,
@@ -22,7 +22,7 @@ impl Intent {
             selector.filters.push(Filter::Word(Field::Architecture, WordTest::In(architectures.to_vec())));
         }
         if let Some(component) = self.component(name) {
-            selector.filters.extend(component.workload.image_needs.hosts.iter().map(|entry| hosts::required(entry)));
+            selector.filters.extend(component.workload.image_needs.hosts.iter().cloned().map(Filter::Reach));
         }
         selector
     }

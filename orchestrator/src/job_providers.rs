@@ -6,7 +6,7 @@ use kernel::{Quantity, Resource};
 use rear_proto::{Flavour, Selector, selector::Filter};
 
 use crate::{
-    intent::{Ability, Component, Intent, NO_HOSTS, hosts, selector::selector},
+    intent::{Ability, Component, Intent, NO_HOSTS, selector::selector},
     local_images::suitable_offers,
     survey::Provider,
 };
@@ -43,7 +43,7 @@ pub fn require_allowed_hosts(intent: &mut Intent, providers: &[Provider]) {
     let mut most = Vec::new();
     for offer in candidates(intent, job, providers) {
         let mut allowed = job.workload.reach.clone();
-        allowed.retain(|entry| entry != NO_HOSTS && passes(offer, hosts::required(entry)));
+        allowed.retain(|entry| entry != NO_HOSTS && offer.hosts.allows(entry));
         if allowed.len() > most.len() {
             most = allowed;
         }

@@ -72,7 +72,12 @@ impl CapacityDigest {
         let names = Words::alike([self.domain.name.clone(), self.domain.key.to_string()]);
         selector.filters.iter().all(|filter| match filter {
             Filter::Word(Field::Domain, test) => names.may_meet(test),
-            Filter::Word(..) | Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Gpu(_) => true,
+            Filter::Word(..)
+            | Filter::Amount(..)
+            | Filter::Price(_)
+            | Filter::Latency(_)
+            | Filter::Gpu(_)
+            | Filter::Reach(_) => true,
         })
     }
 }

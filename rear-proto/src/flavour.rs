@@ -6,6 +6,7 @@ use kernel::{DomainKey, FlavourId, NodeId, Resources, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    hosts::AllowedHosts,
     lending::LendingTerms,
     price::{Currency, Money, Period, Price},
 };
@@ -51,6 +52,9 @@ pub struct Flavour {
     pub gpu_price_part: Option<u64>,
     /// Set if the flavour sells nothing, and only leads to data that its provider keeps.
     pub stub: Option<Stub>,
+    /// The internet hosts that its workloads may reach.
+    #[serde(default)]
+    pub hosts: AllowedHosts,
 }
 
 impl Flavour {
@@ -359,6 +363,7 @@ impl Stub {
             lending: LendingTerms::default(),
             gpu_price_part: None,
             stub: Some(self),
+            hosts: AllowedHosts::default(),
         }
     }
 }

@@ -10,7 +10,7 @@
 //! | a contract's channel, and the messages in it | `tunnel.rs`, `fabric.rs` |
 //! | encoding, and limits on everything that other nodes send | `wire.rs`, `limits.rs` |
 //! | signatures | `signed.rs` |
-//! | offers | `flavour.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs` |
+//! | offers | `flavour.rs`, `hosts.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs` |
 //! | GPUs | `gpu.rs`, `gpu/filter.rs`, `gpu/price.rs`, `gpu/mig.rs` |
 //! | contracts | `contract.rs`, `unused.rs`, `usage.rs`, `lending.rs`, `account.rs` |
 //! | workloads | `workload.rs`, `application.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
@@ -32,6 +32,7 @@ pub mod flavour;
 pub mod folders;
 pub mod governance;
 pub mod gpu;
+pub mod hosts;
 pub mod lending;
 pub mod library;
 pub mod limits;

@@ -88,6 +88,8 @@ pub const MAX_TEXT: usize = 4 << 10;
 pub const MAX_TEMPLATE: usize = 16 << 10;
 /// The most items in a list of words: tags, standards, runtimes or hosts.
 pub const MAX_WORDS: usize = 64;
+/// The most hosts that an offer allows. Even with the longest names, the offer then fits a request's frame.
+pub const MAX_HOSTS: usize = 256;
 /// The most bytes of the name of a workload or a port, which is a DNS label (RFC 1123).
 pub const MAX_LABEL: usize = 63;
 /// The most ports of a workload.

@@ -46,6 +46,8 @@ pub enum Filter {
     Word(Field, WordTest),
     /// On the GPUs: `gpu-memory>=24Gi`.
     Gpu(GpuFilter),
+    /// On a host that workloads must be allowed to reach: `reach=example.org`.
+    Reach(String),
 }
 
 /// A match or a range, including both ends.
@@ -124,7 +126,7 @@ impl Selector {
                     let wanted = need.of_mut(*resource);
                     *wanted = least.max(*wanted);
                 }
-                Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Gpu(_) => {}
+                Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Gpu(_) | Filter::Reach(_) => {}
             }
         }
         need
@@ -148,7 +150,8 @@ impl Selector {
             | Filter::Amount(..)
             | Filter::Latency(_)
             | Filter::Word(..)
-            | Filter::Gpu(_) => None,
+            | Filter::Gpu(_)
+            | Filter::Reach(_) => None,
         });
         ceilings.reduce(|lowest, rate| if rate.within(&lowest) == Some(true) { rate } else { lowest })
     }
@@ -220,6 +223,7 @@ impl Filter {
                 test.holds(|word| field.has(flavour, &words, word))
             }
             Self::Gpu(filter) => Description::of(flavour).is_some_and(|gpus| filter.holds(&gpus)),
+            Self::Reach(host) => flavour.hosts.allows(host),
         }
     }
 
@@ -240,6 +244,7 @@ impl Filter {
                 Some(gpus) => filter.value(&gpus).unwrap_or_else(|| format!("GPUs without a known {}", filter.field())),
                 None => "no GPU".to_owned(),
             },
+            Self::Reach(_) => "no such host".to_owned(),
         }
     }
 

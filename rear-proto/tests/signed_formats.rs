@@ -1,6 +1,6 @@
-//! Tests of signed values that other versions have made: the releases up to 0.5, and later ones with further fields.
+//! Tests of signed values that other versions have made: the releases up to 0.6, and later ones with further fields.
 //!
-//! The files in `golden/v1` are as those releases wrote them, and must never be written again.
+//! The files in `golden/v1` and `golden/v2` are as the releases wrote them, and must never be written again.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -11,6 +11,7 @@ use rear_proto::{
     library::Release,
     limits::MAX_SMALL_VALUE,
     membership::{Certificate, Descriptor, IssuerList, TemporaryMember},
+    published::Published,
     signed::{Signable, Signed, Signer},
     wire::codec::{decode, encode},
 };
@@ -61,6 +62,14 @@ fn released_contracts_verify_and_keep_their_ids() {
         let (bytes, _): (Vec<u8>, Vec<u8>) = decode(&released_bytes(name)).unwrap();
         assert_eq!(contract::id(&signed), Digest::of(&bytes).into());
     }
+}
+
+#[test]
+fn an_offer_that_was_signed_without_hosts_verifies() {
+    let bytes = hex::decode(include_str!("golden/v2/published.hex").split_whitespace().collect::<String>()).unwrap();
+    let signed: Signed<Published> = decode(&bytes).unwrap();
+    assert_eq!(signed.open(&supernode().id()).unwrap(), &published());
+    assert_eq!(encode(&signed), bytes);
 }
 
 const TAGS: [&str; 5] =

@@ -96,6 +96,20 @@ fn a_list_is_bounded() {
     check_list("TooLarge", |list| list.deadline = Span(u64::MAX));
 }
 
+#[test]
+fn the_hosts_of_an_offer_are_bounded() {
+    for (outcome, reach, own_reach) in [
+        ("ok", many(255), many(1)),
+        ("TooLarge", many(256), many(1)),
+        ("TooLarge", vec![long(257)], Vec::new()),
+        ("Malformed", Vec::new(), vec!["\u{1b}[2J".to_owned()]),
+    ] {
+        let mut offer = flavour();
+        offer.hosts = rear_proto::hosts::AllowedHosts { reach, own_reach };
+        check(offer.validate(), outcome);
+    }
+}
+
 #[track_caller]
 fn check_filter(outcome: &str, filter: Filter) {
     check(Selector { filters: vec![filter] }.validate(), outcome);
@@ -120,6 +134,8 @@ fn a_selector_is_bounded_and_could_hold() {
     check_filter("Malformed", Filter::Word(Field::Property(String::new()), WordTest::Is("x".to_owned())));
     check_filter("Malformed", Filter::Gpu(GpuFilter::Memory(Bounds::Between(two, one))));
     check_filter("TooLarge", Filter::Gpu(GpuFilter::Model(WordTest::In(many(65)))));
+    check_filter("ok", Filter::Reach(long(256)));
+    check_filter("TooLarge", Filter::Reach(long(257)));
     let filters = |count| Selector { filters: vec![Filter::Latency(Bounds::AtMost(1)); count] };
     check(filters(64).validate(), "ok");
     check(filters(65).validate(), "TooLarge");

@@ -2,7 +2,7 @@
 
 use kernel::{Key, Span};
 use manager_messages::EngineState;
-use rear_proto::gpu::Device;
+use rear_proto::{gpu::Device, hosts::AllowedHosts};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -69,6 +69,9 @@ kernel::settings! {
         /// The offers of this node.
         #[serde(skip)]
         pub offers: Vec<Offer>,
+        /// The internet hosts that workloads may reach, which every offer for workloads states.
+        #[serde(skip)]
+        pub hosts: AllowedHosts,
         /// The GPUs of this machine at the start; `None` to believe the offers, as simulations do.
         #[serde(skip)]
         pub gpus: Option<Vec<Device>>,
@@ -120,6 +123,7 @@ impl Default for Config {
             peers_rated: 4096,
             rating_kept_every: Span::secs(60),
             offers: Vec::new(),
+            hosts: AllowedHosts::default(),
             gpus: None,
             engine: None,
             refuses_foreign_components: false,

@@ -199,6 +199,7 @@ pub(super) fn candidate(number: u8) -> Candidate {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     };
     Candidate { flavour, seen: NOW, via: other }
 }

@@ -11,6 +11,7 @@ mod digests;
 mod faults;
 mod folders;
 mod guarantees;
+mod hosts;
 mod interleavings;
 mod jobs;
 mod line;

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     runtime::{ContainerEngine, Runtime},
-    runtimes::{RUNTIME, add_data_set, add_hosts, add_runtimes},
+    runtimes::{RUNTIME, add_data_set, add_runtimes},
     text::{runs_containers, with_containers, with_offers, with_price, with_setting},
     virtual_nodes::VirtualNodes,
 };
@@ -335,6 +335,7 @@ impl Config {
         self.virtual_nodes.ports()?;
         self.virtual_nodes.fluidos()?;
         self.runtime.data_set_folders()?;
+        self.runtime.allowed_hosts()?;
         if self.runtime.keep_percent > 100 {
             return Err("runtime.keep-percent must be at most 100".to_owned());
         }

@@ -69,6 +69,7 @@ fn offer(number: u8) -> Flavour {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     }
 }
 

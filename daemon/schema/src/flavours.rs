@@ -102,6 +102,12 @@ pub struct Characteristics {
     /// For a `K8Slice` offer: the runtimes that can run workloads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub runtimes: Option<Vec<String>>,
+    /// For a `K8Slice` offer: the internet hosts that workloads may reach, if there are any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reach: Vec<String>,
+    /// For a `K8Slice` offer of your own domain: further hosts that only this domain's workloads may reach, if there are any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub own_reach: Vec<String>,
     /// For a `K8Slice` or `VM` offer with GPUs: the GPU model. Other GPU details are in `properties.additional`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gpu_model: Option<String>,
@@ -241,7 +247,13 @@ fn characteristics(flavour: &flavour::Flavour) -> Characteristics {
         ..Characteristics::default()
     };
     match flavour.kind.clone() {
-        Kind::K8Slice(slice) => Characteristics { runtimes: Some(slice.runtimes), gpu_model: slice.gpu_model, ..all },
+        Kind::K8Slice(slice) => Characteristics {
+            runtimes: Some(slice.runtimes),
+            reach: flavour.hosts.reach.clone(),
+            own_reach: flavour.hosts.own_reach.clone(),
+            gpu_model: slice.gpu_model,
+            ..all
+        },
         Kind::Vm(vm) => Characteristics { os: Some(vm.os), gpu_model: vm.gpu_model, ..all },
         Kind::Service(service) => Characteristics {
             name: Some(service.name),

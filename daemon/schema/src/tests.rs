@@ -40,6 +40,7 @@ fn offered(kind: Kind) -> flavour::Flavour {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     }
 }
 

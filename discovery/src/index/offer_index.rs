@@ -185,7 +185,12 @@ impl Bound {
                 {
                     Some(*most)
                 }
-                Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Gpu(_) => None,
+                Filter::Amount(..)
+                | Filter::Price(_)
+                | Filter::Latency(_)
+                | Filter::Word(..)
+                | Filter::Gpu(_)
+                | Filter::Reach(_) => None,
             })
             .min();
         if low.is_zero() && high.is_none() {

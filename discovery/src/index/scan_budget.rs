@@ -40,7 +40,8 @@ impl ScanBudget {
     /// Counts a check of an offer.
     pub(crate) fn charge(&mut self, flavour: &Flavour) {
         let properties = &flavour.properties;
-        let offer_words = 8 + properties.tags.len() + properties.security_standards.len();
+        let hosts = flavour.hosts.entries().count();
+        let offer_words = 8 + properties.tags.len() + properties.security_standards.len() + hosts;
         self.done = self.done.saturating_add(1 + self.words * offer_words / WORDS_PER_CHECK);
     }
 
@@ -70,7 +71,7 @@ pub(crate) fn words(selector: &Selector) -> usize {
 
 fn words_in_filter(filter: &Filter) -> usize {
     match filter {
-        Filter::Word(_, WordTest::Is(_)) => 1,
+        Filter::Word(_, WordTest::Is(_)) | Filter::Reach(_) => 1,
         Filter::Word(_, WordTest::In(list) | WordTest::NotIn(list)) => list.len(),
         Filter::Gpu(GpuFilter::Model(test) | GpuFilter::Vendor(test) | GpuFilter::Share(test)) => test.words().len(),
         Filter::Gpu(GpuFilter::Memory(_) | GpuFilter::Driver(_) | GpuFilter::Compute(_)) => 1,

@@ -83,6 +83,7 @@ fn flavour(plain: &Plain) -> Flavour {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     }
 }
 

@@ -105,6 +105,7 @@ pub fn offer(n: u8, id: u8, cpu: u64, euros: u64) -> Flavour {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     }
 }
 

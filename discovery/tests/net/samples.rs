@@ -79,5 +79,6 @@ pub fn offer(node: &Node, id: u16, cpu: u64, changes: u64) -> Flavour {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     }
 }

@@ -301,7 +301,9 @@ impl Conditions {
             // Each workload asks for these by itself.
             Filter::Word(Field::Kind, WordTest::Is(word)) if word.eq_ignore_ascii_case("K8Slice") => {}
             Filter::Word(Field::Runtime, WordTest::Is(word)) if word.eq_ignore_ascii_case("oci") => {}
-            Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) => at.refuse(unsupported),
+            Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Reach(_) => {
+                at.refuse(unsupported)
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use rear_proto::{
 
 use crate::{
     home::Home,
-    intent::{Ability, hosts, rebuild_remedy},
+    intent::{Ability, rebuild_remedy},
 };
 
 /// A condition that an offer doesn't meet, however much capacity it has free. Prints as the rest of a sentence about
@@ -45,7 +45,7 @@ impl Unmet {
                 let problem = format!("doesn't offer the data set '{name}'");
                 return Some(Self::ability(problem, data_set_remedy(name, offer)));
             }
-            _ if let Some(host) = runtime(filter).and_then(hosts::entry_of) => {
+            Filter::Reach(host) => {
                 let remedy = format!("ask its operator to run `tombolo lend --reach '{host}'`");
                 return Some(Self::ability(format!("doesn't let workloads reach {host}"), remedy));
             }
@@ -98,7 +98,11 @@ impl fmt::Display for Unmet {
 pub(crate) fn special_abilities(selector: &Selector) -> Vec<String> {
     let has_workers = selector.filters.contains(&Ability::Workers.required());
     let mut abilities = Vec::new();
-    for word in selector.filters.iter().filter_map(runtime) {
+    for filter in &selector.filters {
+        if let Filter::Reach(host) = filter {
+            abilities.push(format!("reach {host}"));
+        }
+        let Some(word) = runtime(filter) else { continue };
         let is_special = match Ability::from_word(word) {
             Some(
                 Ability::Containers
@@ -135,9 +139,6 @@ fn runtime(filter: &Filter) -> Option<&str> {
 fn describe(word: &str) -> String {
     if let Some(name) = word.strip_prefix(DATA_SET) {
         return format!("mount the data set '{name}'");
-    }
-    if let Some(host) = hosts::entry_of(word) {
-        return format!("reach {host}");
     }
     let known = match Ability::from_word(word) {
         Some(Ability::Containers) => "run containers",

@@ -7,7 +7,7 @@
 //! - `partners.rs`: partners, with their zones and quotas
 //! - `offers.rs`: searches, and how orders are routed
 //! - `buying.rs`: orders and bought contracts
-//! - `ability.rs`, `hosts.rs`: what a provider can do; the internet hosts that it allows
+//! - `ability.rs`: what a provider can do
 //! - `data.rs`: data that outlasts a workload
 //! - `lending.rs`: guests on a lent machine
 //! - `usage.rs`: the monthly sums that partners sign
@@ -24,7 +24,6 @@ mod data;
 mod discovery;
 mod engine;
 mod federation;
-pub mod hosts;
 pub mod hours;
 mod lending;
 mod network;

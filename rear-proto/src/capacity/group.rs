@@ -86,8 +86,8 @@ impl Group {
         match filter {
             // `need` covers the lower ends of these filters. The smallest available amount is unknown.
             Filter::Amount(..) | Filter::Latency(_) => true,
-            // A group doesn't keep the models of its GPUs.
-            Filter::Gpu(_) => true,
+            // A group doesn't keep the models of its GPUs, or its hosts.
+            Filter::Gpu(_) | Filter::Reach(_) => true,
             Filter::Price(wanted) => self.price.as_ref().is_none_or(|least| least.may_be_within(wanted, need)),
             Filter::Word(field, test) => match field {
                 Field::Kind => self.kinds.may_meet(test),

@@ -3,11 +3,12 @@
 use kernel::Resource;
 
 use super::{
-    MAX_LIFETIME, MAX_MONEY, MAX_TEMPLATE, MAX_TEXT, MAX_WORDS, at_most, domain_name, longest, malformed, name, part,
-    party, text, word, words,
+    MAX_HOSTS, MAX_LIFETIME, MAX_MONEY, MAX_TEMPLATE, MAX_TEXT, MAX_WORDS, at_most, domain_name, longest, malformed,
+    name, part, party, text, word, words,
 };
 use crate::{
     flavour::{Domain, Flavour, Kind, Location, NetworkIntent, Policies, Properties},
+    hosts::AllowedHosts,
     price::{Price, Rate},
     refusal::Refusal,
 };
@@ -29,10 +30,22 @@ impl Flavour {
             return Err(malformed("a stub", "must have no capacity"));
         }
         self.properties.validate()?;
+        self.hosts.validate()?;
         self.policies.validate(self)?;
         self.price.validate()?;
         self.location.as_ref().map_or(Ok(()), Location::validate)?;
         longest("flavour's time to live", self.expires_in, MAX_LIFETIME)
+    }
+}
+
+impl AllowedHosts {
+    /// Checks the number of entries, and their lengths.
+    ///
+    /// # Errors
+    /// `TooLarge` or `Malformed`, with a sentence that names the problem.
+    pub fn validate(&self) -> Result<(), Refusal> {
+        at_most("hosts", self.entries().count(), MAX_HOSTS)?;
+        self.entries().try_for_each(|entry| word("host", entry))
     }
 }
 

@@ -194,6 +194,7 @@ impl Filter {
             Self::Gpu(GpuFilter::Model(test) | GpuFilter::Vendor(test) | GpuFilter::Share(test)) => {
                 return test.validate();
             }
+            Self::Reach(host) => return word("host", host),
         };
         if in_order { Ok(()) } else { Err(malformed("a range", "ends before it begins")) }
     }

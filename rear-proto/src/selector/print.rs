@@ -22,6 +22,7 @@ impl fmt::Display for Filter {
             Self::Latency(bounds) => write!(f, "latency{}", bounds.map(|ms| format!("{ms}ms"))),
             Self::Word(field, test) => write!(f, "{field}{test}"),
             Self::Gpu(filter) => filter.fmt(f),
+            Self::Reach(host) => write!(f, "reach={}", Word(host)),
         }
     }
 }

@@ -6,6 +6,7 @@
 //!           | amount  "in" value ".." value                            | price | latency
 //!           | field   ( "=" | "!=" ) word                   field    = kind | arch | runtime | location | domain
 //!           | field   [ "not" ] "in" "(" word *( "," word ) ")"        | tags | property.NAME | security
+//!           | "reach" "=" word
 //!                                                            also amounts: gpu-memory | gpu-driver | gpu-compute
 //!                                                            also fields:  gpu-model | gpu-vendor | gpu-share
 //! word      = letters, digits, - _ . / : + @  |  "…" with \" \\ \n \t \u{…}
@@ -170,6 +171,7 @@ impl<'a> Reader<'a> {
                 )?));
             }
             "latency" => return Ok(Filter::Latency(self.read_bounds(milliseconds, |low, high| low <= high)?)),
+            "reach" => return self.read_host().map(Filter::Reach),
             "kind" => Field::Kind,
             "arch" | "architecture" => Field::Architecture,
             "location" => Field::Location,
@@ -183,7 +185,7 @@ impl<'a> Reader<'a> {
             _ => {
                 return Err(self.wrong(format!(
                     "unknown field '{name}': use cpu, memory, pods, storage, gpu, price, latency, kind, arch, \
-                     location, domain, tags, gpu-memory, gpu-model or property.NAME"
+                     location, domain, tags, reach, gpu-memory, gpu-model or property.NAME"
                 )));
             }
         };
@@ -191,6 +193,13 @@ impl<'a> Reader<'a> {
             return Err(self.wrong("a property needs its name: property.NAME"));
         }
         Ok(Filter::Word(field, self.read_test()?))
+    }
+
+    fn read_host(&mut self) -> Result<String, ParseSelectorError> {
+        if self.read_operator() != Some(Operator::Equal) {
+            return Err(self.wrong("write one filter for each host, such as reach=example.org"));
+        }
+        self.read_word()
     }
 
     fn read_gpu_filter(&mut self, name: &str) -> Result<GpuFilter, ParseSelectorError> {

@@ -170,6 +170,7 @@ pub fn flavour() -> Flavour {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     }
 }
 
@@ -202,8 +203,11 @@ pub fn flavours() -> Vec<Flavour> {
         lendable: Some(resources("1", "2Gi", 4)),
         closed: Some(Closed::new(NoticeCause::Hours, Some(NOW))),
     };
+    let mut slice = flavour();
+    slice.hosts.reach = vec!["*.example.org".to_owned()];
+    slice.hosts.own_reach = vec!["*:*".to_owned()];
     vec![
-        flavour(),
+        slice,
         Flavour { kind: Kind::Vm(vm), lending, gpu_price_part: Some(750_000_000_000), ..bare.clone() },
         Flavour { kind: Kind::Service(service), ..bare.clone() },
         Flavour { kind: Kind::Sensor(sensor), ..bare },

@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{DomainKey, FlavourId, NodeId, Quantity, Resources, Span, planted::Bug};
 use rear_proto::{
-    Code, Epoch, Flavour, Refusal, Row, Table,
+    Code, Epoch, Flavour, Kind, Refusal, Row, Table,
     flavour::{Domain, Party, Stub},
     gpu::{self, Device},
+    hosts::AllowedHosts,
     lending::LendingTerms,
 };
 
@@ -35,6 +36,7 @@ pub(crate) struct Offers {
     me: NodeId,
     domain: Domain,
     addresses: Vec<String>,
+    hosts: AllowedHosts,
     /// Boxed, since a map allocates room for eleven entries at once, and most nodes have one flavour.
     own: BTreeMap<FlavourId, Box<OwnFlavour>>,
     /// The GPUs of this machine; `None` if offers are not checked against them.
@@ -52,6 +54,7 @@ impl Offers {
             me,
             domain: Domain { key: domain, name: String::new() },
             addresses: Vec::new(),
+            hosts: config.hosts.clone(),
             own: BTreeMap::new(),
             devices: config.gpus.clone(),
             draining: false,
@@ -142,7 +145,11 @@ impl Offers {
             lending: LendingTerms::default(),
             gpu_price_part: None,
             stub: None,
+            hosts: AllowedHosts::default(),
         };
+        if matches!(offer.kind, Kind::K8Slice(_)) {
+            flavour.hosts.clone_from(&self.hosts);
+        }
         if let Some(each) = offer.gpu_price {
             gpu::add_price(&mut flavour, each);
         }

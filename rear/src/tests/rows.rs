@@ -18,6 +18,6 @@ fn stay<R: Record>(table: Table, rows: &str) {
 #[test]
 fn rows_keep_their_encoding() {
     stay::<Allocation>(Table::Allocations, include_str!("rows/allocations.v9.hex"));
-    stay::<OwnFlavour>(Table::Flavours, include_str!("rows/flavours.v3.hex"));
+    stay::<OwnFlavour>(Table::Flavours, include_str!("rows/flavours.v4.hex"));
     stay::<Rating>(Table::Ratings, include_str!("rows/ratings.v1.hex"));
 }

@@ -110,6 +110,7 @@ fn offer(n: u64) -> Flavour {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     }
 }
 

@@ -7,12 +7,13 @@
 //! | file | purpose |
 //! |---|---|
 //! | `records.rs` | for each record, the steps from one version to the next |
-//! | `allocations.rs`, `intents.rs`, `interconnect.rs`, `subscriptions.rs`, `workloads.rs` | the steps that do more than append fields, with their old types |
+//! | `allocations.rs`, `flavours.rs`, `intents.rs`, `interconnect.rs`, `subscriptions.rs`, `workloads.rs` | the steps that do more than append fields, with their old types |
 //! | `samples/` | rows of old versions, for the tests |
 //!
 //! A released step must keep its result. If a type that it uses changes, give the step a private copy of the old type.
 
 mod allocations;
+mod flavours;
 mod intents;
 mod interconnect;
 mod records;

@@ -3,7 +3,7 @@
 use rear_proto::Table;
 
 use self::Step::{Append, Convert};
-use crate::{allocations, intents, interconnect, subscriptions, workloads};
+use crate::{allocations, flavours, intents, interconnect, subscriptions, workloads};
 
 /// The change from one version of a record to the next.
 pub(crate) enum Step {
@@ -43,7 +43,7 @@ pub(crate) fn steps(table: Table, key: &[u8]) -> &'static [Step] {
         Table::Tasks if key.ends_with(&[0xff; 4]) => {
             &[Append(1), Append(1), Append(1), Append(2), Convert(workloads::convert_job)]
         }
-        Table::Flavours => &[Append(1), Append(1)],
+        Table::Flavours => &[Append(1), Append(1), Convert(flavours::remove_hosts)],
         // Version 2 only changed the type Forwarding, of which version 1 never wrote a row.
         Table::Allocations => &[
             Append(0),

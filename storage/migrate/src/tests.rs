@@ -44,8 +44,12 @@ fn samples_become_those_of_the_managers() {
     ];
     assert_samples(Table::Allocations, &[1; 16], &allocations, ALLOCATIONS);
 
-    let old = [include_str!("samples/flavours.v1.hex"), include_str!("samples/flavours.v2.hex")];
-    assert_samples(Table::Flavours, &[1; 16], &old, include_str!("../../../rear/src/tests/rows/flavours.v3.hex"));
+    let old = [
+        include_str!("samples/flavours.v1.hex"),
+        include_str!("samples/flavours.v2.hex"),
+        include_str!("samples/flavours.v3.hex"),
+    ];
+    assert_samples(Table::Flavours, &[1; 16], &old, include_str!("../../../rear/src/tests/rows/flavours.v4.hex"));
 
     let old = [
         include_str!("samples/edges.v1.hex"),
@@ -84,6 +88,12 @@ fn a_subscription_keeps_its_filters_on_gpus() {
         property.tombolo-filter not in ("gpu-model in (L4, \"RTX 4090\")")"#;
     let unpacked = r#"gpu-memory>=24Gi, property.rack not in ("gpu-model=L4"), gpu-model in (L4, "RTX 4090")"#;
     assert_eq!(rewritten(Table::Subscriptions, &[1; 8], &subscription(2, packed)), subscription(3, unpacked));
+}
+
+#[test]
+fn an_offer_that_is_no_slice_keeps_its_fields() {
+    let fields = ("db", 2u32, "reach:a.test", "further fields");
+    assert_eq!(rewritten(Table::Flavours, &[1; 16], &row(3, fields)), row(4, fields));
 }
 
 #[test]

@@ -1,9 +1,12 @@
 //! Settings for running workloads.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use kernel::Span;
-use rear_proto::library::Reference;
+use rear_proto::{hosts::AllowedHosts, library::Reference};
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
@@ -33,7 +36,7 @@ kernel::settings! {
         pub compile_time: Span,
         /// Hosts that workloads may connect to if they request network access, which pods from manifests do by default.
         /// Each entry is "host", "host:port" or a pattern such as "*.hf.co". The entry "*" allows ports 80 and 443 on
-        /// any host name that resolves to a public address. None by default.
+        /// any host name that resolves to a public address. None by default, and at most 256 together with `own-reach`.
         pub reach: Vec<String>,
         /// Further hosts that only workloads of your own domain may connect to, written as in `reach`. A workload that
         /// names no hosts gets all of them. None unless you set it, but `tombolo init` writes `["*:*"]`, which is the
@@ -163,6 +166,22 @@ kernel::settings! {
 const MAX_DATA_SETS: usize = 32;
 
 impl Runtime {
+    /// Returns the hosts that this node's offers state.
+    ///
+    /// # Errors
+    /// A sentence about a list that doesn't fit an offer.
+    pub fn allowed_hosts(&self) -> Result<AllowedHosts, String> {
+        let hosts = AllowedHosts { reach: distinct(&self.reach), own_reach: distinct(&self.own_reach) };
+        hosts.validate().map_err(|refusal| {
+            format!(
+                "runtime.reach and runtime.own-reach: {}. Remove entries, or replace several with a pattern such as \
+                 \"*.example.org\"",
+                refusal.text()
+            )
+        })?;
+        Ok(hosts)
+    }
+
     /// Returns the folders of the data sets by name.
     ///
     /// # Errors
@@ -190,6 +209,11 @@ impl Runtime {
         }
         Ok(folders)
     }
+}
+
+fn distinct(entries: &[String]) -> Vec<String> {
+    let distinct: BTreeSet<_> = entries.iter().map(|entry| entry.trim().to_owned()).collect();
+    distinct.into_iter().collect()
 }
 
 /// A program that runs containers.
@@ -253,5 +277,23 @@ impl Default for Runtime {
             liqo: false,
             liqo_namespace: "liqo".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    #[test]
+    fn all_hosts_are_stated_up_to_the_limit_and_more_are_refused() {
+        let mut runtime = Runtime { own_reach: vec!["*:*".to_owned(), " *:* ".to_owned()], ..Runtime::default() };
+        runtime.reach.extend((0..255).map(|number| format!("host-{number}.test")));
+        assert_eq!(runtime.allowed_hosts().unwrap().entries().count(), 256);
+
+        runtime.reach.push("further.test".to_owned());
+        let refusal = runtime.allowed_hosts().unwrap_err();
+        assert!(refusal.contains("too many hosts: 257, the limit is 256"), "{refusal}");
     }
 }

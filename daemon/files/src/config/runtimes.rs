@@ -1,6 +1,6 @@
 //! The names of runtimes in settings and offers.
 
-use orchestrator::intent::{Ability, hosts};
+use orchestrator::intent::Ability;
 use rear::offer::Offer;
 use rear_proto::{flavour::Kind, folders::DATA_SET};
 
@@ -16,13 +16,6 @@ pub fn add_runtimes(offer: &mut Offer, abilities: &[Ability]) {
         if is_new && (has_containers || ability.concerns_components()) {
             slice.runtimes.push(ability.word().to_owned());
         }
-    }
-}
-
-/// Says in an offer which internet hosts its workloads may reach.
-pub fn add_hosts(offer: &mut Offer, reach: &[String], own_reach: &[String]) {
-    if let Kind::K8Slice(slice) = &mut offer.kind {
-        hosts::announce(&mut slice.runtimes, reach, own_reach);
     }
 }
 

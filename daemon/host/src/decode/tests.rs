@@ -95,6 +95,7 @@ fn published() -> Signed<Published> {
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     };
     let viewer = DomainKey([5; 32]);
     let at = Time(1);

@@ -71,6 +71,7 @@ pub(super) fn offering(runtimes: &str, total: u64, free: u64, limit: Option<u64>
         lending: Default::default(),
         gpu_price_part: None,
         stub: None,
+        hosts: Default::default(),
     };
     let limit = Some(limit.map_or(Quota::whole().limit, cores));
     let offer = Offer { flavour, round_trip_ms: None, limit, used: Resources::default() };

@@ -103,11 +103,12 @@ fn invalid_selectors_are_refused_with_position_and_reason() {
         ("tags=\"gpu", "at character 1, 'tags=\"gpu': the quotes are not closed"),
         ("tags=\"a\\x\"", "at character 1, 'tags=\"a\\x\"': use a backslash only before \", \\, n, t or u{…}"),
         ("property.=x", "at character 1, 'property.=x': a property needs its name: property.NAME"),
+        ("reach!=a.test", "at character 1, 'reach!=a.test': write one filter for each host, such as reach=example.org"),
         ("cpu>=1,", "at character 8, '': a filter is expected here, such as cpu>=2"),
         (
             "ram>=1",
             "at character 1, 'ram>=1': unknown field 'ram': use cpu, memory, pods, storage, gpu, price, latency, kind, \
-             arch, location, domain, tags, gpu-memory, gpu-model or property.NAME",
+             arch, location, domain, tags, reach, gpu-memory, gpu-model or property.NAME",
         ),
     ] {
         assert_eq!(text.parse::<Selector>().unwrap_err().to_string(), message);
@@ -188,6 +189,7 @@ fn filter() -> impl Strategy<Value = Filter> {
     prop_oneof![
         (0..5usize, bounds(quantity())).prop_map(|(at, bounds)| Filter::Amount(Resource::ALL[at], bounds)),
         price().prop_map(Filter::Price),
+        word().prop_map(Filter::Reach),
         bounds(any::<u32>()).prop_map(Filter::Latency),
         (field(), test).prop_map(|(field, test)| Filter::Word(field, test)),
     ]

@@ -45,7 +45,7 @@ impl From<StoredFlavour> for OwnFlavour {
 }
 
 impl rear_proto::Record for OwnFlavour {
-    const VERSION: u16 = 3;
+    const VERSION: u16 = 4;
 }
 
 /// Returns the configured offers among the rows of table `flavours`.

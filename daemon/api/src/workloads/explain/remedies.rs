@@ -309,7 +309,8 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
 
 /// Returns the remedies if no offer can run the program, whatever its size and place.
 fn abilities(selector: &Selector, offers: &[Offer]) -> Vec<String> {
-    let filters = selector.filters.iter().filter(|filter| matches!(filter, Filter::Word(Field::Runtime, _)));
+    let filters =
+        selector.filters.iter().filter(|filter| matches!(filter, Filter::Word(Field::Runtime, _) | Filter::Reach(_)));
     let runtimes = Selector { filters: filters.cloned().collect() };
     let remedy = |offer: &Offer| {
         let unmet = Unmet::find(&runtimes, &offer.terms.flavour, None)?;

@@ -94,7 +94,6 @@ impl MachineArgs {
 
     pub(super) fn apply(&self, settings: &mut Settings, data: &DataDir) -> anyhow::Result<()> {
         let config = &settings.config;
-        let list = |known, new: &[String]| (!new.is_empty()).then(|| extended(known, new));
         // The chart's node only has a TCP port.
         let only_tcp = !config.listen.is_empty() && !config.listen.iter().any(|address| address.contains(QUIC));
         let usable = |Addresses(all): &Addresses| {
@@ -102,13 +101,25 @@ impl MachineArgs {
         };
         let chosen = [
             self.price.map(Setting::Price),
-            list(&config.runtime.reach, &with_package_hosts(&self.reach)).map(Setting::Reach),
-            list(&config.runtime.registries, &self.registry).map(Setting::Registries),
+            self.changed_hosts(config)?.map(Setting::Reach),
+            (!self.registry.is_empty())
+                .then(|| Setting::Registries(extended(&config.runtime.registries, &self.registry))),
             self.changed_data_sets(config, data)?.map(Setting::DataSets),
             self.lends_wasm().map(Setting::LendWasm),
             self.address.as_ref().map(usable).map(Setting::ExternalAddresses),
         ];
         chosen.into_iter().flatten().try_for_each(|setting| settings.choose(setting))
+    }
+
+    /// Returns the new value of `runtime.reach`, if the options change it.
+    fn changed_hosts(&self, config: &Config) -> anyhow::Result<Option<Vec<String>>> {
+        if self.reach.is_empty() {
+            return Ok(None);
+        }
+        let mut runtime = config.runtime.clone();
+        runtime.reach = extended(&runtime.reach, &with_package_hosts(&self.reach));
+        runtime.allowed_hosts().map_err(anyhow::Error::msg)?;
+        Ok(Some(runtime.reach))
     }
 
     /// Returns the new value of `runtime.data-sets`, if the options change it.
