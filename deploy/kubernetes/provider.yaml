@@ -247,10 +247,6 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [create, patch]
-  # The node removes the Endpoints that earlier versions created.
-  - apiGroups: [""]
-    resources: [endpoints]
-    verbs: [deletecollection]
   # OpenShift admits addresses of pods in endpoints, and such pods, only with these rights.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices/restricted]

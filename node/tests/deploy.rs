@@ -60,7 +60,6 @@ fn the_node_in_a_cluster_may_do_only_what_it_needs() {
         "configmaps: create delete patch",
         "configmaps: get",
         "daemonsets: create get patch",
-        "endpoints: deletecollection",
         "endpointslices/restricted: create",
         "endpointslices: create patch",
         "limitranges: create patch",

@@ -90,7 +90,8 @@ pub fn gpu_resource(spec: &PodSpec) -> Option<&str> {
 /// Returns the conditions that the name of a resource stands for; `None` if it counts no GPUs.
 fn resource_filters(name: &str) -> Option<Vec<GpuFilter>> {
     let is = |vendor: Vendor| GpuFilter::Vendor(WordTest::Is(vendor.name().to_owned()));
-    // Released providers sell all resources that end in `/gpu`, and state at most their model.
+    // An offer need not state the vendor of its GPUs, so only rule out the others. Stored intents have these conditions, and
+    // changing them would move their pods.
     let no_other_than = |vendor: Vendor| {
         let others = Vendor::ALL.into_iter().filter(|other| *other != vendor).map(|other| other.name().to_owned());
         GpuFilter::Vendor(WordTest::NotIn(others.collect()))

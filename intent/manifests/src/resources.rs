@@ -124,8 +124,8 @@ impl Shares {
         shares
     }
 
-    /// Returns the number of GPUs that a container states. It is zero if only the first one has any, which gets them anyway:
-    /// released providers refuse pods that state a number.
+    /// Returns the number of GPUs that a container states. It is zero if only the first one has any, which gets them anyway.
+    /// The number is part of a pod's definition, so stating it would replace such a pod when its manifest is submitted again.
     pub(crate) fn gpus_of(&self, container: &str) -> u32 {
         let mut others = self.containers.iter().filter(|(name, _)| Some(*name) != self.first.as_ref());
         if others.all(|(_, share)| share.counted().gpu.is_zero()) {

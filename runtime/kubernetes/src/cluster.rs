@@ -35,7 +35,6 @@ use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope, Resource};
 use kernel::Resources;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Error, ResourceExt as _};
-use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
@@ -63,8 +62,6 @@ pub(super) const POD: &str = "tombolo.io/pod";
 pub(super) const WORKLOAD: &str = "tombolo.io/workload";
 /// Annotation with the machine whose capacity was sold.
 const MACHINE: &str = "tombolo.io/machine";
-/// Annotation of a pod that shares the Services behind its names with others.
-const SHARES_SERVICES: &str = "tombolo.io/shares-services";
 /// Annotation with the digest of a pod's specification, by which a restarted node recognises it.
 const SPEC: &str = "tombolo.io/spec";
 /// Name under which the API server records this program's changes.
@@ -82,8 +79,6 @@ pub(super) struct Cluster {
     /// Identifies the cluster.
     pub(super) id: String,
     pub(super) version: ClusterVersion,
-    /// The namespaces from which the Endpoints that earlier versions created are gone.
-    pub(super) without_endpoints: Mutex<BTreeSet<String>>,
     /// The Services behind the names that borrowers' pods can open.
     pub(super) name_services: NameServices,
     /// The pods that each pod opens directly.
@@ -164,7 +159,6 @@ impl Cluster {
             owner: settings.owner.clone(),
             id,
             version: access.version,
-            without_endpoints: Mutex::default(),
             name_services: NameServices::default(),
             neighbours: watch::Sender::default(),
             services: Arc::new(ServiceSlots::new(settings.max_services)),
@@ -241,17 +235,6 @@ impl Cluster {
     /// Returns whether a pod belongs to a contract for the capacity of one machine.
     pub(super) fn names_sold_machine(pod: &k8s_openapi::api::core::v1::Pod) -> bool {
         pod.annotations().contains_key(MACHINE)
-    }
-
-    /// Marks a pod that shares the Services behind its names with others.
-    pub(super) fn mark_shared(pod: &mut k8s_openapi::api::core::v1::Pod) {
-        pod.annotations_mut().insert(SHARES_SERVICES.to_owned(), "true".to_owned());
-    }
-
-    /// Returns whether a pod shares the Services behind its names, also if it doesn't exist yet.
-    pub(super) async fn shares_services(&self, key: &Key) -> Result<bool, Error> {
-        let pod = self.api::<k8s_openapi::api::core::v1::Pod>(&key.0).get_opt(&key.1).await?;
-        Ok(pod.is_none_or(|pod| pod.annotations().contains_key(SHARES_SERVICES)))
     }
 
     /// Returns whether a pod has this very specification.

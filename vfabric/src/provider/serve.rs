@@ -343,7 +343,8 @@ impl Provider {
 
 /// Returns whether a repeated Deploy asks for the workload that is already hosted.
 fn is_same_workload(hosted: &Deployment, requested: &Deployment) -> bool {
-    // Ignore the field `stdin`. The pod lacks it if an earlier version has stored and started the workload.
+    // Ignore the field `stdin`. A stored workload may lack it although its borrower sets it, and replacing the running pod
+    // for that would lose the files in its containers.
     hosted == requested || without_stdin(hosted) == without_stdin(requested)
 }
 

@@ -18,7 +18,7 @@ pub(crate) enum Action {
     ReleaseCapacity(IntentId),
     /// Creates a Node object.
     CreateNode(Box<Node>),
-    /// Gives a node of an earlier version its provider id.
+    /// Gives a node the provider id that it lacks.
     SetProviderId {
         node: String,
     },

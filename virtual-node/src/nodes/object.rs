@@ -134,7 +134,8 @@ impl NodeTemplate {
         node
     }
 
-    /// Returns whether a node lacks the provider id that it should have, as those of earlier versions do.
+    /// Returns whether a node lacks the provider id that it should have. That happens when a cluster is upgraded from a
+    /// version in which virtual nodes can't have one.
     pub(crate) fn lacks_provider_id(&self, node: &Node) -> bool {
         self.has_provider_id && node.spec.as_ref().is_none_or(|spec| spec.provider_id.is_none())
     }

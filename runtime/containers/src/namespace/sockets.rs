@@ -49,7 +49,7 @@ pub(crate) const ALL_PORTS: (Ipv4Addr, u16) = (Ipv4Addr::UNSPECIFIED, 0);
 /// The address and port in [`Command::ListenUdp`] for the names that the pod has looked up in vain, one in each datagram.
 pub(crate) const MISSED_NAMES: (Ipv4Addr, u16) = (Ipv4Addr::UNSPECIFIED, 53);
 
-/// A request to the program. New ones go at the end: the program in a pod may be that of an earlier version.
+/// A request to the program. New ones go at the end: a running pod keeps its program when the node is upgraded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Command {
     /// Connect to a port of the pod, and pass the socket.
@@ -64,7 +64,7 @@ pub(crate) enum Command {
     Measure(Vec<usize>),
     /// Remove ended processes that nobody waits for: the containers share the program's process namespace.
     Reap,
-    /// Do nothing. A program that knows this request knows the next three, too.
+    /// Do nothing. The response shows that the program has started.
     Greet,
     /// Pass a UDP socket that is connected to a port of the pod.
     DialUdp(u16),
@@ -289,21 +289,6 @@ fn udp_socket(socket: OwnedFd) -> io::Result<tokio::net::UdpSocket> {
     let socket = UdpSocket::from(socket);
     socket.set_nonblocking(true)?;
     tokio::net::UdpSocket::from_std(socket)
-}
-
-/// Returns whether the program knows [`Command::PublishMore`].
-pub(crate) async fn knows_more_ports(folder: &Path) -> io::Result<bool> {
-    send_if_known(folder, Command::Greet).await
-}
-
-/// Sends a request that can't fail, and returns whether the program knows it.
-pub(crate) async fn send_if_known(folder: &Path, command: Command) -> io::Result<bool> {
-    match send(folder, command).await {
-        Ok(_) => Ok(true),
-        // The program has responded, and could not read the request.
-        Err(error) if error.kind() == io::ErrorKind::Other => Ok(false),
-        Err(error) => Err(error),
-    }
 }
 
 async fn passed(folder: &Path, command: Command) -> io::Result<OwnedFd> {

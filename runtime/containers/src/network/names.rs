@@ -49,8 +49,6 @@ pub(crate) struct PodNames {
     published: Option<Command>,
     outgoing: Outgoing,
     carriers: Carriers,
-    /// Whether the program in the namespace can open further ports; `None` until a name has some.
-    knows_more_ports: Option<bool>,
     logs: Arc<Logs>,
 }
 
@@ -87,7 +85,6 @@ impl PodNames {
             published: None,
             outgoing,
             carriers,
-            knows_more_ports: None,
             logs,
         }
     }
@@ -126,7 +123,7 @@ impl PodNames {
         let mut workloads = BTreeMap::new();
         let mut published = Published::default();
         let mut more = MorePublished::default();
-        let mut more_ports = self.more_ports(&names).await?;
+        let mut more_ports = self.more_ports(&names);
         for (Name { forms, ports }, is_outside) in &all {
             let Some(first) = forms.first() else { continue };
             let MorePorts { address: shared, udp } =
@@ -176,8 +173,7 @@ impl PodNames {
         self.accepting.retain(|to, _| listed.tcp.contains(to));
         self.carriers.retain(&listed.udp, &all_ports);
         if self.listed.take().as_ref() != Some(&listed) {
-            // The program of an earlier version keeps its sockets.
-            sockets::send_if_known(&self.folder, Command::Retain(listed.clone())).await?;
+            sockets::send(&self.folder, Command::Retain(listed.clone())).await?;
         }
         self.listed = Some(listed);
         sent
@@ -196,7 +192,7 @@ impl PodNames {
         }
         let serving = match sockets::hold_handshakes(&self.folder, own).await {
             Ok(queue) => Some(Arc::clone(&self.network).serve(queue, Arc::clone(&self.outgoing.slots))),
-            // The kernel can't queue packets, or an earlier version has started the pod.
+            // The kernel can't queue packets.
             Err(error) if error.kind() == io::ErrorKind::Other => {
                 tracing::info!(
                     id = self.spec.id,
@@ -215,22 +211,10 @@ impl PodNames {
         Ok(())
     }
 
-    /// Returns the further ports of names, by first form; none if an earlier version has started the pod.
-    async fn more_ports(&mut self, names: &Names) -> io::Result<BTreeMap<String, MorePorts>> {
+    /// Returns the further ports of names, by first form.
+    fn more_ports(&self, names: &Names) -> BTreeMap<String, MorePorts> {
         let firsts = names.0.iter().filter_map(|name| name.forms.first());
-        let all = firsts.map(|first| (first.clone(), self.network.more_ports(&self.spec.id, first)));
-        let all: BTreeMap<_, _> = all.filter(|(_, ports)| *ports != MorePorts::default()).collect();
-        if !all.is_empty() && self.knows_more_ports.is_none() {
-            let knows = sockets::knows_more_ports(&self.folder).await?;
-            if !knows {
-                self.logs.note(
-                    "this pod was started by an earlier version of Tombolo, so it can only reach the TCP ports that \
-                     other workloads declare: restart the pod to reach their other ports",
-                );
-            }
-            self.knows_more_ports = Some(knows);
-        }
-        Ok(if self.knows_more_ports == Some(true) { all } else { BTreeMap::new() })
+        firsts.map(|first| (first.clone(), self.network.more_ports(&self.spec.id, first))).collect()
     }
 
     /// Returns whether a name is that of this pod in a headless service, as `db-0.db`. Members of a cluster listen on the

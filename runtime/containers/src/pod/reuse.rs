@@ -30,7 +30,8 @@ impl Workload {
         let Self { spec, engine, logs, .. } = self;
         let is_docker = engine.profile().is_docker;
         let mut unused = Parts { in_memory: self.unused_memory(&parts, members).await?, ..Parts::default() };
-        // The program of an earlier version can't update files.
+        // With Podman, a new program in the namespace replaces all containers. That is only worth it for merging files into volumes,
+        // where the program must follow the same rules as this node, or it could overwrite the pod's changes.
         let is_replaceable = is_docker || self.planned().iter().any(|volume| volume.seed.is_some());
         let namespace = match parts.namespace.as_ref().filter(|_| unused.in_memory.is_empty()) {
             Some(name) => engine.find(name).await?.filter(|found| has_settings(found, wanted, is_replaceable)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use driver::pod::{LEAST_DISK, Place, contract_disk_bytes};
+use driver::pod::{Place, contract_disk_bytes};
 use k8s_openapi::api::core::v1::{
     Container, LimitRange, LimitRangeItem, LimitRangeSpec, Namespace, PodSpec, ResourceQuota, ResourceQuotaSpec,
 };
@@ -61,10 +61,7 @@ impl Cluster {
         let all = amounts(&within.saturating_add(&overhead(&self.overhead, within)));
         let mut hard: BTreeMap<_, _> = all.map(|(name, amount)| (format!("limits.{name}"), amount)).into();
         hard.insert("requests.storage".to_owned(), Quantity(within.storage.to_units().to_string()));
-        // Earlier versions gave each pod without a request all storage. Such pods run on, and must leave room for the others.
-        let has_all = |limit: &u64| *limit > LEAST_DISK && *limit == within.storage.to_units();
-        let limits = self.pods.reserved_disk(name).into_iter().filter(has_all);
-        let disk = limits.fold(contract_disk_bytes(within, self.pods.count(name)), u64::saturating_add);
+        let disk = contract_disk_bytes(within, self.pods.count(name));
         let has_program = self.endpoint.borrow().as_ref().is_some_and(|endpoint| endpoint.pod.is_some());
         let copies = if has_program { within.pods.to_units().max(self.pods.count(name)) } else { 0 };
         let disk = disk.saturating_add(copies.saturating_mul(crate::pod::program::bytes()));
@@ -162,7 +159,6 @@ impl Cluster {
 
     /// Removes a namespace with everything in it; the cluster does so in its own time.
     pub(crate) async fn remove_namespace(&self, name: &str) -> Result<(), Error> {
-        self.without_endpoints.lock().remove(name);
         self.name_services.lock().remove(name);
         let all: Api<Namespace> = Api::all(self.client.clone());
         unless_missing(all.delete(name, &DeleteParams::background()).await.map(drop)).map(drop)

@@ -1,15 +1,13 @@
 //! EndpointSlices, which lead the connections of a Service to addresses and ports.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{EndpointPort, Endpoints};
+use k8s_openapi::api::core::v1::EndpointPort;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
+use kube::api::{ApiResource, DynamicObject, Patch, PatchParams};
 use kube::{Api, Error};
 use serde_json::{Value, json};
 
-use crate::cluster::errors::message;
 use crate::cluster::version::ClusterVersion;
 use crate::cluster::{Cluster, MANAGER};
 
@@ -61,22 +59,5 @@ impl Cluster {
         }
         let slices = Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, &resource);
         slices.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(slice)).await.map(drop)
-    }
-
-    /// Removes the Endpoints that earlier versions created, which lead to ports that no longer exist.
-    pub(crate) async fn remove_old_endpoints(self: Arc<Self>, namespace: String) {
-        if !self.without_endpoints.lock().insert(namespace.clone()) {
-            return;
-        }
-        let old = ListParams::default().labels(&self.selector());
-        let removed = self.api::<Endpoints>(&namespace).delete_collection(&DeleteParams::default(), &old).await;
-        if let Err(error) = removed.map(drop) {
-            tracing::debug!(
-                namespace,
-                error = message(&error),
-                "cannot remove the Endpoints objects that an earlier \
-                version of Tombolo created"
-            );
-        }
     }
 }

@@ -53,9 +53,6 @@ pub(crate) struct PodNames {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) key: Key,
     pub(crate) owner: OwnerReference,
-    /// Whether the pod shares its Services with others. Those of earlier versions have their own, whose addresses are in their
-    /// hosts files.
-    pub(crate) shares_services: bool,
     names: watch::Receiver<Arc<Names>>,
     endpoint: watch::Receiver<Option<Endpoint>>,
     /// The Services of its names, by their own names.
@@ -85,7 +82,6 @@ impl PodNames {
         cluster: Arc<Cluster>,
         key: Key,
         owner: OwnerReference,
-        shares_services: bool,
         logs: Arc<Logs>,
     ) -> Self {
         let names = network.names(&spec.id).await;
@@ -103,7 +99,6 @@ impl PodNames {
             cluster,
             key,
             owner,
-            shares_services,
             names,
             endpoint,
             services: BTreeMap::new(),
@@ -168,8 +163,8 @@ impl PodNames {
                 continue;
             }
             let target = if *is_outside { Target::Outside(first.clone()) } else { Target::Workload(first.clone()) };
-            let is_in_network = self.shares_services && !*is_outside && is_in_network(&names, first);
-            let service = self.join(self.service_name(name, first, *is_outside || is_in_network)).await?;
+            let is_in_network = !*is_outside && is_in_network(&names, first);
+            let service = self.join(Self::service_name(name, *is_outside || is_in_network)).await?;
             let Published { address, own_ports: own } =
                 service.publish(&self.cluster, &self.network, &ports, &target).await?;
             used.insert(service.name().to_owned());
@@ -194,13 +189,10 @@ impl PodNames {
 
     /// Returns the name of the Service behind a name. Pods with the same forms of a name can open the same workloads. They may reach
     /// different ports of a host, or of a name that exists in two networks: then the Service is one `by_ports`.
-    fn service_name(&self, name: &Name, first: &str, by_ports: bool) -> String {
-        if self.shares_services {
-            let ports = name.ports.iter().filter(|_| by_ports).map(|port| port.port.to_string());
-            let parts: Vec<_> = name.forms.iter().cloned().chain(ports).collect();
-            return format!("name-{}", &hex::encode(Sha256::digest(parts.join(" ")))[..16]);
-        }
-        format!("{}-{}", self.key.1, &hex::encode(Sha256::digest(first))[..8])
+    fn service_name(name: &Name, by_ports: bool) -> String {
+        let ports = name.ports.iter().filter(|_| by_ports).map(|port| port.port.to_string());
+        let parts: Vec<_> = name.forms.iter().cloned().chain(ports).collect();
+        format!("name-{}", &hex::encode(Sha256::digest(parts.join(" ")))[..16])
     }
 
     /// Returns the Service with a name, which the pod uses from now on.

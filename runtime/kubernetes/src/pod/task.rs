@@ -161,12 +161,10 @@ impl PodTask {
         let created = cluster.create_contract(&key.0, contract_of(&spec.id), &spec.within, &spec.place).await;
         created.map_err(|error| self.refusal(&error))?;
         let owner = cluster.create_owner(key).await.map_err(|error| self.refusal(&error))?;
-        let shares_services = cluster.shares_services(key).await.map_err(|error| self.refusal(&error))?;
         let network = Arc::clone(&self.network);
         let cluster = Arc::clone(cluster);
         let logs = Arc::clone(&self.workload.logs);
-        let names =
-            PodNames::new(Arc::clone(spec), network, cluster, key.clone(), owner.clone(), shares_services, logs);
+        let names = PodNames::new(Arc::clone(spec), network, cluster, key.clone(), owner.clone(), logs);
         let names = kept.insert(names.await);
         let resolution = names.publish().await.map_err(|error| self.refusal(&error))?;
         let cluster = Arc::clone(&self.workload.cluster);
@@ -176,7 +174,7 @@ impl PodTask {
             Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref(), (&configs, &volumes.layout));
         let mut objects = objects.map_err(Ended::Final)?;
         images.rename(&mut objects.pod);
-        if !Box::pin(self.create(objects, &mut volumes, &configs, owner, shares_services)).await? {
+        if !Box::pin(self.create(objects, &mut volumes, &configs, owner)).await? {
             return Ok(Status::Starting);
         }
         let volumes = Arc::new(volumes);
@@ -201,7 +199,6 @@ impl PodTask {
         volumes: &mut PodVolumes,
         images: &ImageConfigs,
         owner: OwnerReference,
-        shares_services: bool,
     ) -> Result<bool, Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
         let digest = spec.digest();
@@ -213,7 +210,6 @@ impl PodTask {
             Meaning::Lost(_) => data.resumes(spec.restart),
             Meaning::Status(status) => matches!(status, Status::Failed { .. }) && spec.restart.after_failure(),
         };
-        driver::tasks::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {
             if Cluster::is_same(&pod, spec) && !is_replaced(&pod) {
                 self.adopt_claims(volumes, &pod).await?;
@@ -244,9 +240,6 @@ impl PodTask {
         }
         self.set_users(&mut pod).await?;
         pod.metadata.annotations = Some(Cluster::annotations(&spec.id, &digest, &spec.place));
-        if shares_services {
-            Cluster::mark_shared(&mut pod);
-        }
         pod.labels_mut().insert(POD.to_owned(), key.1.clone());
         pod.labels_mut().extend(data.labels("tombolo.io/", &spec.name));
         // A kubelet doesn't give the group a local volume that another pod has mounted.

@@ -4,7 +4,6 @@ use driver::backend::{Backend as _, Start};
 use driver::data::PodOptions;
 use driver::pod::PodSpec;
 use driver::{Cause, StartError, Status};
-use serde_json::json;
 use tokio::join;
 
 use crate::provider::{Provider, WEB, beside, failed, job, namespace, on, room, soon, web, web_with, workload};
@@ -136,19 +135,6 @@ async fn objects_of_another_node_are_no_leftovers() {
     provider.stop(WEB).await;
     assert!(provider.stays(&pod));
     assert!(provider.stays(&namespace(&pod)));
-}
-
-#[tokio::test(start_paused = true)]
-async fn endpoints_of_an_earlier_version_give_way_to_slices() {
-    let (mut provider, pod) = Provider::running(web()).await;
-    provider.restart().await;
-    let old = beside(&pod, "endpoints/web-names");
-    let foreign = beside(&pod, "endpoints/monitoring");
-    provider.api.create(&old, json!({"metadata": {"labels": {"tombolo.io/node": "me"}}})).unwrap();
-    provider.api.create(&foreign, json!({})).unwrap();
-    provider.start(web()).await;
-    provider.until_gone(&old).await;
-    assert!(provider.stays(&foreign));
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,10 +17,7 @@ fn complete() -> PodSpec {
 
 /// Returns whether a call is one of those that start a workload.
 fn is_for_start(call: &str) -> bool {
-    call.contains("/namespaces")
-        && !call.contains("/log")
-        && !call.contains("/endpoints?")
-        && !call.ends_with("/endpoints")
+    call.contains("/namespaces") && !call.contains("/log")
 }
 
 #[tokio::test(start_paused = true)]

@@ -300,22 +300,6 @@ async fn address_in_the_hosts_file_leads_to_the_next_run_of_the_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pod_of_an_earlier_version_keeps_services_of_its_own() {
-    let (mut provider, _) = start().await;
-    let pod = provider.run(web()).await;
-    provider.restart().await;
-    provider.remove(&service(&provider, &pod));
-    provider.api.edit(&pod, |pod| {
-        drop(pod["metadata"]["annotations"].as_object_mut().unwrap().remove("tombolo.io/shares-services"))
-    });
-    provider.start(web()).await;
-    provider.until_status(WEB, &Status::Running).await;
-    let services = provider.api.paths(&beside(&pod, "services"));
-    assert!(services.len() == 2, "{services:?}");
-    assert!(services.iter().all(|path| path.contains("/services/web-")), "{services:?}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn workload_beyond_the_limit_of_services_waits_for_the_end_of_a_contract() {
     let (mut provider, _) = start().await;
     // One name, and the name servers of two pods.

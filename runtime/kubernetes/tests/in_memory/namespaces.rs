@@ -103,9 +103,9 @@ async fn pods_of_a_contract_without_their_number_stay_within_its_storage() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pods_with_all_storage_as_in_earlier_versions_leave_room_for_others() {
+async fn pod_with_all_storage_leaves_room_for_one_without_a_request() {
     let provider = Provider::new().await;
-    for (name, storage_bytes) in [("a", 4 << 30), ("b", 4 << 30), ("c", 0)] {
+    for (name, storage_bytes) in [("a", 4 << 30), ("b", 0)] {
         let mut spec = workload(&format!("shop/{name}"));
         (spec.limits.cpu_millis, spec.limits.memory_bytes, spec.limits.storage_bytes) = (100, 16 << 20, storage_bytes);
         (spec.within.storage, spec.within.pods) = (kernel::Quantity::bytes(4 << 30), kernel::Quantity::units(4));

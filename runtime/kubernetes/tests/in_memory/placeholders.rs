@@ -113,15 +113,6 @@ async fn rest_of_a_contract_stays_reserved_while_its_pod_takes_a_part() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn placeholder_of_an_earlier_version_stays() {
-    let (provider, path) = full().await;
-    let first = provider.uid(&path);
-    provider.api.edit(&path, |object| object["metadata"]["annotations"] = json!({"tombolo.io/machine": "a"}));
-    provider.hold(&[&room("shop", 1000)]).await;
-    assert_eq!((placeholders(&provider), provider.uid(&path)), (vec![path], first));
-}
-
-#[tokio::test(start_paused = true)]
 async fn evicted_placeholder_is_replaced() {
     let (provider, path) = full().await;
     provider.kubelet.fail(&path, "Evicted", "The node was low on resource: memory.");

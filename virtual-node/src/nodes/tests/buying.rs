@@ -229,7 +229,7 @@ fn node_is_ready_and_belongs_to_no_cloud_from_the_start() {
 }
 
 #[test]
-fn node_of_an_earlier_version_gets_a_provider_id() {
+fn node_without_a_provider_id_gets_one() {
     let mut cluster = Cluster::with_pods(&["a"]);
     let name = cluster.nodes.keys().next().unwrap().clone();
     cluster.node(&name).spec.as_mut().unwrap().provider_id = None;

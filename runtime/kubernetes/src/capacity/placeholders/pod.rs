@@ -8,7 +8,7 @@ use kube::ResourceExt as _;
 use sha2::{Digest as _, Sha256};
 
 use super::plan::Part;
-use crate::capacity::machine::{Machine, requested};
+use crate::capacity::machine::Machine;
 use crate::capacity::placement::Placement;
 use crate::cluster::Cluster;
 use crate::cluster::namespaces::helper_spec;
@@ -59,9 +59,7 @@ pub(super) fn new(amounts: &Resources, place: &Place, machines: &[Machine]) -> P
 
 /// Reads a placeholder. `sold` is the machine of its contract, unless that accepts no pods.
 pub(super) fn part(pod: &Pod, sold: Option<&String>) -> Part {
-    let annotated = pod.annotations().get(AMOUNTS).and_then(|text| serde_json::from_str(text).ok());
-    // The placeholders of earlier versions lack the annotation.
-    let amounts = annotated.or_else(|| pod.spec.as_ref().map(requested)).unwrap_or_default();
+    let amounts = pod.annotations().get(AMOUNTS).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     let bound = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
     let machine = bound.or_else(|| pod.status.as_ref()?.nominated_node_name.clone());
     Part {
