@@ -55,7 +55,7 @@ async fn every_command_refuses_an_undecided_file_until_the_printed_line_is_added
     ] {
         project.write("app/.tomboloignore", "");
         let output = project.run(command).await;
-        assert!(output.code != Some(0) && output.stderr.contains("\n!/.env\n"), "{command}: {output:?}");
+        assert!(output.code != Some(0) && output.stderr.contains("\n/.env\n"), "{command}: {output:?}");
         project.write("app/.tomboloignore", "!/.env\n");
         let output = project.run(command).await;
         let text = format!("{}{}", output.stdout, output.stderr);

@@ -1,9 +1,17 @@
 //! Tells from the name of a variable or an option whether its value is a secret.
 
 /// Words that name a secret, also at the end of a longer word, as in `PGPASSWORD`.
-const ENDINGS: &str = "password passwd passphrase secret apikey accesskey privatekey sshpass credential credentials";
+const ENDINGS: &str = "password passwd passphrase secret apikey accesskey privatekey sshpass requirepass masterauth \
+    credential credentials";
 /// Words that often name one, but also have other meanings.
 const AMBIGUOUS: &str = "key pass pwd pw pat auth authorization cookie";
+/// Words before `key` that make it a secret. Any other key in lower case is usually that of a table, as in `obs_key`.
+const KINDS_OF_KEYS: &str = "api access account app auth client deploy encryption licence license master private service \
+    session signing ssh subscription anthropic aws azure comet hf openai wandb";
+/// The fewest letters and digits in a row that may be a key.
+const MIN_KEY: usize = 8;
+/// The same without a digit.
+const MIN_KEY_OF_LETTERS: usize = 20;
 /// Words before `key` or `token` that give it another meaning, as in `--sort-key` and `--eos-token`.
 const QUALIFIERS: &str = "no ask per max min eos bos pad unk mask sep cls start end stop special sort primary foreign \
     group join partition cache index batch label text input output target column metric public";
@@ -25,16 +33,20 @@ pub(super) fn is_secret(name: &str, value: &str) -> bool {
     if words.iter().any(|word| ENDINGS.split(' ').any(|ending| word.ends_with(ending))) {
         return !has("no ask", &words[0]);
     }
-    let is_ambiguous = |word: &String| has(AMBIGUOUS, word) || word.ends_with("token");
     // Variables often end with their purpose, as in `HF_TOKEN_READ`. Options such as `--token-dropout` are about something else.
     let is_variable = !name.contains(char::is_lowercase);
+    let has_kind = words.iter().any(|word| has(KINDS_OF_KEYS, word));
+    if has("key pat", last) && !is_variable && !has_kind && !matches!(name, "--key" | "--pat") {
+        return !is_qualified && looks_random(value);
+    }
+    let is_ambiguous = |word: &String| has(AMBIGUOUS, word) || word.ends_with("token");
     let has_purpose = is_variable && words.iter().any(is_ambiguous) && value.parse::<f64>().is_err();
     (is_ambiguous(last) || has_purpose) && !is_qualified && !is_small_number(value)
 }
 
 /// Does the same for a parameter of a URL.
 pub(super) fn is_secret_parameter(name: &str, value: &str) -> bool {
-    is_secret(name, value) || words(name).last().is_some_and(|last| has("sig signature", last))
+    is_secret(name, value) || words(name).last().is_some_and(|last| has("key sig signature", last))
 }
 
 /// Splits a name such as `--db.apiKey2` into `db`, `api` and `key`.
@@ -53,6 +65,11 @@ fn words(name: &str) -> Vec<String> {
 
 fn has(list: &str, word: &str) -> bool {
     list.split_whitespace().any(|known| known == word)
+}
+
+fn looks_random(value: &str) -> bool {
+    let mut runs = value.split(|c: char| !c.is_ascii_alphanumeric());
+    runs.any(|run| run.len() >= if run.contains(char::is_numeric) { MIN_KEY } else { MIN_KEY_OF_LETTERS })
 }
 
 /// A leading `/` isn't enough, since Base64 has that character.

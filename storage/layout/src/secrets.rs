@@ -52,6 +52,13 @@ pub(super) fn is_reference(value: &str) -> bool {
     if value.starts_with('`') || value.starts_with("$(") || value.starts_with("$$(") {
         return true;
     }
+    // A resolver of OmegaConf, such as `${oc.env:TOKEN}`, unless it has a default.
+    if let Some((resolver, name)) = value.trim_start_matches('$').trim_prefix("{").trim_suffix("}").split_once(':')
+        && value.starts_with('$')
+        && resolver.ends_with("env")
+    {
+        return name.chars().all(is_in_name);
+    }
     let password = value.split_once(':').map_or(value, |(_, password)| password).trim_matches(QUOTES);
     let bare = password.trim_start_matches('$');
     if let Some(name) = bare.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
@@ -68,7 +75,7 @@ fn is_in_name(c: char) -> bool {
 }
 
 fn may_name_secret(name: &str) -> bool {
-    is_user_option(name) || is_secret_parameter(name, "any value")
+    is_user_option(name) || is_secret_parameter(name, "anyValue1")
 }
 
 fn is_user_option(name: &str) -> bool {

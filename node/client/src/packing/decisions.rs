@@ -11,7 +11,10 @@ use std::{
 use anyhow::{Context as _, bail};
 use rustix::fs::{Access, access};
 
-use super::rules::RULES;
+use super::{
+    rules::RULES,
+    secrets::{self, Secret},
+};
 use crate::{
     Reporter,
     events::Event,
@@ -23,6 +26,8 @@ pub struct Undecided {
     paths: BTreeSet<PathBuf>,
     /// Their patterns, by the file that is to record them.
     patterns: BTreeMap<PathBuf, BTreeSet<String>>,
+    /// The patterns of those that must not be sent by merely pasting the proposed lines.
+    credentials: BTreeSet<String>,
 }
 
 /// Lists all files of a command. If some need a decision, asks the user and lists them again, or else refuses.
@@ -31,7 +36,7 @@ pub fn with_decisions<T>(
     mut list: impl FnMut(&mut Undecided) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     loop {
-        let mut undecided = Undecided { paths: BTreeSet::new(), patterns: BTreeMap::new() };
+        let mut undecided = Undecided::new();
         let listed = list(&mut undecided);
         if undecided.paths.is_empty() {
             return listed;
@@ -44,6 +49,10 @@ pub fn with_decisions<T>(
 }
 
 impl Undecided {
+    const fn new() -> Self {
+        Self { paths: BTreeSet::new(), patterns: BTreeMap::new(), credentials: BTreeSet::new() }
+    }
+
     /// Adds a file that is below the folder `root`.
     pub(super) fn add(&mut self, root: &Path, below: &Path) -> io::Result<()> {
         let path = root.join(below);
@@ -55,6 +64,10 @@ impl Undecided {
             Ok(inner) => (here.join(RULES), inner),
             Err(_) => (here.join(RULES), path.trim_prefix("/")),
         };
+        // A folder such as `.ssh` may have any.
+        if path.is_dir() || secrets::at(&path) == Some(Secret::Credential) {
+            self.credentials.insert(pattern(name));
+        }
         self.patterns.entry(file).or_default().insert(pattern(name));
         self.paths.insert(path.strip_prefix(&here).unwrap_or(&path).to_owned());
         Ok(())
@@ -72,9 +85,12 @@ impl Undecided {
         for (file, patterns) in &self.patterns {
             let file = file.display().to_string().cell();
             user.report(Event::Step(&format!(
-                "Add these lines to {file}, without the ! for a file that must stay here:"
+                "Add these lines to {file}. A line with a ! sends its file, and one without keeps it here:"
             )));
-            patterns.iter().for_each(|pattern| user.report(Event::Step(&format!("!{pattern}"))));
+            for pattern in patterns {
+                let mark = if self.credentials.contains(pattern) { "" } else { "!" };
+                user.report(Event::Step(&format!("{mark}{pattern}")));
+            }
         }
         bail!(
             "some files may hold secrets, or settings that your program needs: decide on {} by adding the lines \
@@ -131,7 +147,7 @@ mod tests {
             let root = folder.path().canonicalize().unwrap();
             let write = |name: &[u8]| fs::write(root.join(OsStr::from_bytes(name)), "").unwrap();
             let list = || {
-                let mut undecided = Undecided { paths: BTreeSet::new(), patterns: BTreeMap::new() };
+                let mut undecided = Undecided::new();
                 let mut walk = Walk::new(Purpose::Input, false, &mut undecided);
                 walk.add_source(&Source::new(root.clone(), PathBuf::new())).unwrap();
                 (walk.finish().unwrap().files.len(), undecided)

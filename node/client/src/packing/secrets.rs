@@ -1,6 +1,7 @@
 //! Recognises secrets: Tombolo's own, which are never uploaded, and credentials, on which the user decides.
 //!
-//! This guards against accidents. It only reads the start of a file, and looks into no other archives than tar files.
+//! This guards against accidents. It only reads the start of a file, and looks into no other archives than tar files,
+//! except for the list of names in a zip file.
 
 mod formats;
 
@@ -8,7 +9,7 @@ use std::{
     ffi::OsStr,
     fs,
     io::{self, Read},
-    os::unix::fs::MetadataExt as _,
+    os::unix::fs::{FileExt as _, MetadataExt as _},
     path::Path,
     sync::LazyLock,
 };
@@ -31,6 +32,7 @@ const MAX_SEARCHED: u64 = 64 << 10;
 /// The same for the archive of a private folder, such as a backup, whose keys may follow larger files.
 const MAX_SEARCHED_IF_PRIVATE: u64 = 16 << 20;
 const LEDGER_MAGIC: &[u8] = b"tomboldg";
+const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 /// The files of a data directory that each have one secret.
 const OWN_FILES: [&str; 3] = ["node.key", "domain.key", API_TOKEN];
 
@@ -48,11 +50,12 @@ static SETTINGS: LazyLock<Gitignore> = LazyLock::new(|| {
         "credentials *credentials.json credentials.toml credentials.yaml credentials.yml credentials.ini *kubeconfig",
         "npmrc yarnrc.yml pypirc condarc pip.conf rclone.conf s3cfg boto dockercfg databrickscfg envrc",
         "kaggle.json token.json accesstokens.json service_principal_entries.json client_secret*.json",
+        "env env.list env.local env.prod env.production env.sh secrets.json secrets.toml secrets.yaml secrets.yml my.cnf",
     ])
 });
 /// Files that are credentials if they have a single word.
 static TOKENS: LazyLock<Gitignore> =
-    LazyLock::new(|| patterns(&["token token.txt *[._-]token *[._-]token.txt *.key *api_key *api_key.txt"]));
+    LazyLock::new(|| patterns(&["token token.txt *[._-]token *[._-]token.txt *.key *api_key *[._-]key.txt"]));
 static VARIABLES: LazyLock<Gitignore> = LazyLock::new(|| patterns(&["*.env *.env.local *.env.bak *.env.old *.env~"]));
 /// Files that show what a login looks like, or have the public half of a key.
 static EXAMPLES: LazyLock<Gitignore> = LazyLock::new(|| {
@@ -83,6 +86,9 @@ impl Secret {
         if has_archived_ledger || start.starts_with(LEDGER_MAGIC) {
             return Ok(Some(Self::Own));
         }
+        if start.starts_with(ZIP_MAGIC) && lists_a_node(path, size)? {
+            return Ok(Some(Self::Own));
+        }
         let text = String::from_utf8_lossy(&start);
         let text = text.trim_start_matches('\u{feff}').trim();
         if let Some(token) = formats::own_token(text) {
@@ -107,6 +113,8 @@ impl Secret {
         }
         let is_private = mode & 0o777 == 0o600;
         let is_word = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
+        // A tokeniser's special tokens are written as `<|endoftext|>` or `[SEP]`.
+        let is_word = is_word && !text.starts_with(['<', '[']);
         let is_token = is_bare && is_private || is_word && is_in(&TOKENS);
         let has_variables = is_in(&VARIABLES);
         let has_value = (has_variables || is_in(&SETTINGS)) && formats::has_secret_value(text);
@@ -182,6 +190,14 @@ fn read_archive(mut archive: impl Read, start: &mut Vec<u8>) -> io::Result<()> {
         archive.take(if is_private { MAX_SEARCHED_IF_PRIVATE } else { MAX_SEARCHED }).read_to_end(start)?;
     }
     Ok(())
+}
+
+/// Returns whether the names at the end of a zip file are those of a data directory or a backup.
+fn lists_a_node(path: &Path, size: u64) -> io::Result<bool> {
+    let mut names = vec![0; size.min(MAX_SEARCHED) as usize];
+    fs::File::open(path)?.read_exact_at(&mut names, size.saturating_sub(MAX_SEARCHED))?;
+    let names = String::from_utf8_lossy(&names);
+    Ok(names.contains("node.key") && names.contains("ledger"))
 }
 
 fn is_tar(start: &[u8]) -> bool {

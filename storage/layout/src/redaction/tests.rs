@@ -26,7 +26,8 @@ fn secrets_in_scripts_are_hidden() {
         ),
         ("curl -u ana:pw -d '{\"password\": \"a b\"}'", "curl -u # -d '{\"password\": \"#\"}'"),
         ("curl -d \"{\\\"token\\\":\\\"abc\\\"}\"", "curl -d \"{\\\"token\\\":\\\"#\\\"}\""),
-        ("python -c \"login(token='abc'); key = 'def'\"", "python -c \"login(token='#'); key = '#'\""),
+        ("python -c \"login(token='abc'); key = 'd3f4g5h6'\"", "python -c \"login(token='#'); key = '#'\""),
+        ("run --requirepass abc lab_key=0a1b2c3d4e5f", "run --requirepass # lab_key=#"),
         ("pip -i https://ana:p@ss@index/a@b git://abc@host", "pip -i https://#@index/a@b git://#@host"),
         ("get s3://AKIA:se/cret@bucket/a", "get s3://#@bucket/a"),
         ("get 'https://h/?a=1&X-Amz-Signature=f0&api_key=x#y'", "get 'https://h/?a=1&X-Amz-Signature=#&api_key=##y'"),
@@ -41,6 +42,8 @@ fn secrets_in_scripts_are_hidden() {
 fn ordinary_options_and_references_stay() {
     for script in [
         "run --max-tokens 512 --tokenizer bert --key-column id --token-file path --token-dropout high",
+        "run obs_key=cell_type data.image_key=jpg --prompt-key question s3_key=a/sample_01.csv pat=x",
+        "python -c 'sorted(x, key=len)' hub.token='${oc.env:HF_TOKEN}'",
         "sort --key=2 --key 2,2nr; run --eos-token '</s>' --sort-key name --pass 2 --monkey a --sig 0.05",
         "run --token $HF_TOKEN --key \"${KEY}\" --password $(cat file) --secret `cat file` --api-key {k}",
         "TOKENIZERS_PARALLELISM=false MAX_TOKEN_LEN=4096 KEY_COLUMN=id run --use-auth-token --key ./a.pem",

@@ -22,8 +22,8 @@ const YAML_LOGINS: [(&str, &[&str]); 2] =
     [("\ncontexts:", &["client-key-data", "token", "password"]), (" oauth_token: gh", &["oauth_token"])];
 /// The starts of the tokens of Hugging Face, GitHub, GitLab, PyPI and language models.
 const TOKEN_PREFIXES: [&str; 7] = ["hf_", "ghp_", "gho_", "github_pat_", "glpat-", "pypi-", "sk-"];
-/// A shorter word with such a start is rather the name of a package.
-const MIN_TOKEN: usize = 24;
+/// The fewest letters and digits in a row that such a token has. The name of a function has shorter parts, or only one case.
+const MIN_RANDOM: usize = 20;
 /// The ends of the names of fields that hold secrets.
 const SECRET_FIELDS: [&str; 7] = ["token", "secret", "password", "passwd", "pass", "key", "auth"];
 
@@ -82,15 +82,25 @@ pub(super) fn is_login(text: &str) -> bool {
     let Some(first) = lines.next() else { return false };
     let is_netrc = first.starts_with("machine ") && text.split_whitespace().take(5).any(|word| word == "password");
     let is_for_git = first.starts_with("http") && first.trim_end_matches('/').matches('/').count() == 2;
-    let is_token = text.len() >= MIN_TOKEN
-        && TOKEN_PREFIXES.iter().any(|prefix| text.starts_with(prefix))
-        && text.chars().all(is_in_token);
     is_netrc
-        || is_token
+        || has_token(text)
         || is_for_git && has_url_with_password(first)
         || text.contains(":_auth") && text.lines().any(|line| line.starts_with("//") && has_secret_value(line))
         || first.starts_with(['{', '[']) && BRACKETED_LOGINS.into_iter().any(|login| has_field(text, login))
         || YAML_LOGINS.into_iter().any(|login| has_field(text, login))
+}
+
+/// Returns whether a text has a token of a common service.
+fn has_token(text: &str) -> bool {
+    let mut places = TOKEN_PREFIXES.iter().flat_map(|prefix| text.match_indices(prefix));
+    places.any(|(at, prefix)| {
+        let word = text[at + prefix.len()..].split(|letter| !is_in_token(letter)).next().unwrap_or_default();
+        !text[..at].ends_with(is_in_token) && word.split(['-', '_']).any(is_random)
+    })
+}
+
+fn is_random(run: &str) -> bool {
+    run.len() >= MIN_RANDOM && run.contains(char::is_lowercase) && run.contains(char::is_uppercase)
 }
 
 /// Returns whether settings in any format have a field that is named like a secret, or a URL with a password.

@@ -68,6 +68,7 @@ fn logins_are_found_under_any_name() {
         "//registry.npmjs.org/:_authToken=npm_a\n",
         "https://a:b@example.org\n",
         &format!("hf_{BASE64}\n"),
+        &format!("#!/bin/sh\nexport HUB='hf_{BASE64}'\n"),
     ] {
         assert_eq!(found("notes", text), Some(Secret::Credential), "{text}");
     }
@@ -81,6 +82,8 @@ fn names_tell_what_the_content_alone_cannot() {
         ("PROD.ENV", "PASSWORD=a"),
         ("prod.env", "DATABASE=postgres://a:b@db/c"),
         ("pgpass.conf", "db:5432:*:a:b"),
+        ("secrets.yaml", "db:\n  password: a"),
+        ("wandb_key.txt", "0a1b2c3d4e5f\n"),
         ("rclone.conf", "[box]\npass = a"),
         ("credentials.toml", "[registry]\ntoken = \"a\""),
         ("client.p12", "\0\0\0\0\0\0\0\0"),
@@ -105,6 +108,8 @@ fn public_keys_examples_and_mentions_are_no_secrets() {
         ("config.json", r#"{"auths": {"example.org": {}}, "credsStore": "desktop"}"#),
         ("tokenizer.json", r#"{"unk_token": "unk"}"#),
         ("train.py", "import os\nhf_token = os.environ['HF_TOKEN']\n"),
+        ("load.py", "hf_hub_download_with_a_very_long_name(task-AbcdefghijKlmnopqrstUv)"),
+        ("eos_token.txt", "<|endoftext|>"),
         ("model.sha256", &hex()),
         ("README.md", "[default]\naws_secret_access_key = yours\n"),
         ("README", &format!("tombolo join tombolo-partner-… or tombolo-join-{}", "X".repeat(99))),
@@ -143,4 +148,11 @@ fn archive_of_a_backup_is_found() {
     compressed.write_all(&archive).unwrap();
     assert_eq!(found("a", archive), Some(Secret::Own));
     assert_eq!(found("a", compressed.finish().unwrap()), Some(Secret::Own));
+}
+
+#[test]
+fn zip_file_of_a_backup_is_found_by_its_last_names() {
+    let zipped = |names: &str| [ZIP_MAGIC, &vec![0; 1 << 20], names.as_bytes()].concat();
+    assert_eq!(found("a", zipped("backup/ledger backup/node.key")), Some(Secret::Own));
+    assert_eq!(found("a", zipped("accounts/ledger")), None);
 }
