@@ -22,7 +22,7 @@
 //!
 //! | part | subject |
 //! |---|---|
-//! | `schema` | the JSON of the local API |
+//! | `schema` | the calls of the local API, and their JSON |
 //! | `files` | settings and their explanations in `config.toml` (`config.rs`, beside that of each manager); the data directory, and how its files are repaired (`repairs.rs`) |
 //! | `host` | the event loop (`host.rs`), the clock, and the checks of received messages (`decode.rs`) |
 //! | `views` | the agent's tables as JSON, and the listings in sled; warnings |
@@ -35,7 +35,7 @@
 //! | `virtual-nodes` | connects the crate `virtual-node` with the agent; `buyer.rs` submits every purchase of a node |
 //! | `fluidos` | sells virtual nodes to FLUIDOS: its calls (`served.rs`), the parts on offer (`parts.rs`), and its transactions (`book.rs`) |
 //! | `metrics` | metrics for Prometheus; traces |
-//! | `api` | the local API: its calls (`calls.rs`), their description (`openapi.rs`), tokens (`tokens.rs`), logins (`tokens/sessions.rs`), an hour of measurements (`usage.rs`, `history.rs`), and the dashboard (`ui/`) |
+//! | `api` | the local API: the handlers of its calls (`calls.rs`), their description (`openapi.rs`), tokens (`tokens.rs`), logins (`tokens/sessions.rs`), an hour of measurements (`usage.rs`, `history.rs`), and the dashboard (`ui/`) |
 
 pub mod archive;
 pub mod audit;

@@ -8,36 +8,40 @@ use axum::{
     Router,
     extract::{DefaultBodyLimit, Request},
     handler::Handler,
-    http::{Method, StatusCode, header},
+    http::{StatusCode, header},
     middleware::{self, Next},
     response::Response,
-    routing::{MethodFilter, MethodRouter, on},
+    routing::{self, MethodRouter},
 };
 use daemon_http::problem::Problem;
 use futures::{FutureExt as _, future::BoxFuture};
+use serde::de::DeserializeOwned;
 
 use super::{
     State,
     callers::caller::Caller,
     operation::{Documented, Operation},
-    schema::Scope,
-    tables::list::{self, Lister, RowType},
+    schema::{
+        Row, Scope,
+        routes::{self, Call, Get},
+    },
+    tables::list::{self, RowType},
 };
 
 /// Maximum size of the body of a call without a token: enough for a code and a key.
 const MAX_PUBLIC_BODY: usize = 4 << 10;
 
 /// A handler that can describe its inputs and its output.
-pub(super) trait Endpoint<T>: Handler<T, State> + Documented<T> {}
+pub(super) trait Endpoint<T, Body, Reply>: Handler<T, State> + Documented<T, Body, Reply> {}
 
-impl<T, H: Handler<T, State> + Documented<T>> Endpoint<T> for H {}
+impl<T, Body, Reply, H: Handler<T, State> + Documented<T, Body, Reply>> Endpoint<T, Body, Reply> for H {}
 
 /// A sentence about a call, for the reference.
 type Purpose = &'static str;
 
 /// A call of the API.
 pub(super) struct Route {
-    pub(super) method: Method,
+    pub(super) method: &'static str,
     pub(super) path: String,
     /// The scope that it needs; `None` for a public one.
     pub(super) scope: Option<Scope>,
@@ -74,79 +78,71 @@ impl Routes {
         Self { group, ..self }
     }
 
-    pub(super) fn get<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::GET, Some(scope), path, on(MethodFilter::GET, BoxedHandler::new(handler)), text, H::describe)
-    }
-
-    /// Adds a `GET` call that returns a list.
-    pub(super) fn list<T, H, A>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self
+    /// Adds a call of the API's table.
+    pub(super) fn add<T, M, R, H>(self, call: &Call<M, R>, handler: H) -> Self
     where
         T: 'static,
-        H: Endpoint<T> + Lister<A>,
+        M: routes::Method,
+        H: Endpoint<T, M::Body, R>,
     {
-        let rows = RowType::of::<H::Row>();
-        let handler = list::with_parts(on(MethodFilter::GET, BoxedHandler::new(handler)), rows);
-        let mut routes = self.add(Method::GET, Some(scope), path, handler, text, H::describe);
-        routes.listed.last_mut().into_iter().for_each(|route| route.rows = Some(rows));
-        routes
+        let route = self.describe(M::NAME, call.path, call.scope, call.summary, H::describe);
+        self.bind(route, BoxedHandler::new(handler))
     }
 
-    pub(super) fn post<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::POST, Some(scope), path, on(MethodFilter::POST, BoxedHandler::new(handler)), text, H::describe)
+    /// Adds a call that returns a list, of which callers can choose parts.
+    pub(super) fn list<T, R, H>(self, call: &Call<Get, Vec<R>>, handler: H) -> Self
+    where
+        T: 'static,
+        R: Row + DeserializeOwned,
+        H: Endpoint<T, (), Vec<R>>,
+    {
+        let route = self.describe("GET", call.path, call.scope, call.summary, H::describe);
+        self.bind(Route { rows: Some(RowType::of::<R>()), ..route }, BoxedHandler::new(handler))
     }
 
-    pub(super) fn put<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::PUT, Some(scope), path, on(MethodFilter::PUT, BoxedHandler::new(handler)), text, H::describe)
+    /// Adds a `POST` call that isn't in the table, since only foreign programs make it.
+    pub(super) fn post<T, B, R, H>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self
+    where
+        T: 'static,
+        H: Endpoint<T, B, R>,
+    {
+        let route = self.describe("POST", path, Some(scope), text, H::describe);
+        self.bind(route, BoxedHandler::new(handler))
     }
 
-    pub(super) fn delete<T: 'static, H: Endpoint<T>>(
-        self,
-        scope: Scope,
+    fn describe(
+        &self,
+        method: &'static str,
         path: &str,
-        handler: H,
+        scope: Option<Scope>,
         text: Purpose,
-    ) -> Self {
-        self.add(
-            Method::DELETE,
-            Some(scope),
-            path,
-            on(MethodFilter::DELETE, BoxedHandler::new(handler)),
-            text,
-            H::describe,
-        )
-    }
-
-    /// Adds a `GET` call that needs no token.
-    pub(super) fn public<T: 'static, H: Endpoint<T>>(self, path: &str, handler: H, text: Purpose) -> Self {
-        self.add(Method::GET, None, path, on(MethodFilter::GET, BoxedHandler::new(handler)), text, H::describe)
-    }
-
-    /// Adds a `POST` call that needs no token, and so takes only a small body in JSON.
-    pub(super) fn public_post<T: 'static, H: Endpoint<T>>(self, path: &str, handler: H, text: Purpose) -> Self {
-        let handler: MethodRouter<State> =
-            on(MethodFilter::POST, BoxedHandler::new(handler)).layer(DefaultBodyLimit::max(MAX_PUBLIC_BODY));
-        self.add(Method::POST, None, path, handler.layer(middleware::from_fn(require_json)), text, H::describe)
+        describe: fn(&mut Operation<'_>),
+    ) -> Route {
+        let path = format!("{}{path}", self.prefix);
+        Route { method, path, scope, group: self.group, text, describe, rows: None }
     }
 
     /// Not generic over the handler: axum's middleware would otherwise be compiled once for each route.
-    fn add(
-        mut self,
-        method: Method,
-        scope: Option<Scope>,
-        path: &str,
-        handler: MethodRouter<State>,
-        text: Purpose,
-        describe: fn(&mut Operation<'_>),
-    ) -> Self {
-        let handler = match scope {
-            Some(scope) => {
-                handler.layer(middleware::from_fn(move |request: Request, next: Next| allow(scope, request, next)))
-            }
-            None => handler,
+    fn bind(mut self, route: Route, handler: BoxedHandler) -> Self {
+        let mut handler = match route.method {
+            "POST" => routing::post(handler),
+            "PUT" => routing::put(handler),
+            "DELETE" => routing::delete(handler),
+            _ => routing::get(handler),
         };
-        let path = format!("{}{path}", self.prefix);
-        self.router = self.router.route(&path, handler);
-        self.listed.push(Route { method, path, scope, group: self.group, text, describe, rows: None });
+        if let Some(rows) = route.rows {
+            handler = list::with_parts(handler, rows);
+        }
+        if let Some(scope) = route.scope {
+            handler =
+                handler.layer(middleware::from_fn(move |request: Request, next: Next| allow(scope, request, next)));
+        } else if route.method != "GET" {
+            // Anybody can make this call, so it takes only a small body in JSON.
+            let limited: MethodRouter<State> = handler.layer(DefaultBodyLimit::max(MAX_PUBLIC_BODY));
+            handler = limited.layer(middleware::from_fn(require_json));
+        }
+        self.router = self.router.route(&route.path, handler);
+        self.listed.push(route);
         self
     }
 

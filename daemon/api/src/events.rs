@@ -33,6 +33,7 @@ use super::{
     State,
     callers::caller::Caller,
     operation::{Operation, Output},
+    schema::routes,
 };
 use watched::Watched;
 
@@ -249,7 +250,7 @@ impl IntoResponse for Events {
     }
 }
 
-impl Output for Events {
+impl Output<routes::Text> for Events {
     fn describe(operation: &mut Operation<'_>) {
         operation.returns_text("text/event-stream");
     }

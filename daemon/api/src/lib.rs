@@ -2,7 +2,7 @@
 //!
 //! JSON with camelCase names; a refusal is a problem document (RFC 9457) with the refusal's name in `reason`.
 //!
-//! `calls.rs` lists every call with its handler. The handlers are sorted by subject:
+//! `calls.rs` gives each call of `daemon_schema::routes` its handler. The handlers are sorted by subject:
 //!
 //! | folder | calls about |
 //! |---|---|
@@ -84,7 +84,6 @@ pub use callers::tokens::Tokens;
 pub use daemon_schema as schema;
 use events::watched;
 pub use node::process::ProcessControl;
-use schema::Scope;
 use submission::survey;
 pub use tables::list::part_of_list;
 use tables::reader;
@@ -337,7 +336,7 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
 
 /// Serves only the metrics, until stopped.
 pub async fn serve_metrics(listener: TcpListener, state: State, stop: CancellationToken) {
-    let router = Routes::new().get(Scope::Read, "/metrics", node::metrics, "").into_router();
+    let router = Routes::new().add(&schema::routes::CALLS.metrics, node::metrics).into_router();
     let router = router.layer(middleware::from_fn_with_state(state.clone(), access::authorise));
     let router = router.fallback(unknown).layer(middleware::map_response(described)).with_state(state);
     tokio::select! {

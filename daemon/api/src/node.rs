@@ -25,7 +25,7 @@ use super::{
     answer::{Answer, unexpected},
     operation::{Operation, Output},
     partners::{federations, invitations},
-    schema::{self, InviteBody, Invited, Removed},
+    schema::{self, InviteBody, Invited, Removed, routes},
     tables::resolve,
 };
 
@@ -73,7 +73,7 @@ impl IntoResponse for MetricsText {
     }
 }
 
-impl Output for MetricsText {
+impl Output<routes::Text> for MetricsText {
     fn describe(operation: &mut Operation<'_>) {
         operation.returns_text("application/openmetrics-text");
     }

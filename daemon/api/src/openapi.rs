@@ -40,7 +40,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
         (route.describe)(&mut operation);
         let described = operation.described(route);
         let path = paths.entry(route.path.clone()).or_insert_with(|| json!({}));
-        path[route.method.as_str().to_ascii_lowercase()] = described;
+        path[route.method.to_ascii_lowercase()] = described;
     }
     let mut schemas = responses.take_definitions(true);
     schemas.extend(requests.take_definitions(true));
@@ -119,7 +119,7 @@ impl Operation<'_> {
 
 /// Returns a name for programs, such as `getV1ContractsId`.
 fn operation_id(route: &Route) -> String {
-    let mut id = route.method.as_str().to_ascii_lowercase();
+    let mut id = route.method.to_ascii_lowercase();
     for word in route.path.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty()) {
         let (first, rest) = word.split_at(1);
         id.extend([first.to_ascii_uppercase().as_str(), rest]);

@@ -15,7 +15,11 @@ use daemon_views::page::Page;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::Value;
 
-use super::{State, callers::caller::Caller};
+use super::{
+    State,
+    callers::caller::Caller,
+    schema::routes::{self, Bytes},
+};
 
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
@@ -60,53 +64,55 @@ impl Operation<'_> {
     }
 }
 
-/// A handler whose types describe its call. `T` is the same as for axum's `Handler`.
-pub(super) trait Documented<T> {
+/// A handler that takes a `Body` and returns a `Reply`. `T` is the same as for axum's `Handler`.
+pub(super) trait Documented<T, Body, Reply> {
     /// Adds its inputs and its output.
     fn describe(operation: &mut Operation<'_>);
 }
 
-/// A part of the request.
-pub(super) trait Input {
+/// A part of the request. Only a handler's last argument can read its `Body`.
+pub(super) trait Input<Body = ()> {
     /// Adds it to the operation.
     fn describe(operation: &mut Operation<'_>);
 }
 
-/// A response.
-pub(super) trait Output {
+/// A response that clients read as a `Reply`.
+pub(super) trait Output<Reply> {
     /// Adds it to the operation.
     fn describe(operation: &mut Operation<'_>);
 }
 
 macro_rules! documented {
     ($($input:ident)*) => {
-        impl<F, Response, M, $($input,)*> Documented<(M, $($input,)*)> for F
+        impl<F, Response, M, Sent, Reply, $($input,)* Last> Documented<(M, $($input,)* Last), Sent, Reply> for F
         where
-            F: Fn($($input,)*) -> Response,
-            Response: Future<Output: Output>,
+            F: Fn($($input,)* Last) -> Response,
+            Response: Future<Output: Output<Reply>>,
             $($input: Input,)*
+            Last: Input<Sent>,
         {
             fn describe(operation: &mut Operation<'_>) {
                 $($input::describe(operation);)*
-                <Response::Output as Output>::describe(operation);
+                Last::describe(operation);
+                <Response::Output as Output<Reply>>::describe(operation);
             }
         }
     };
 }
 
+documented!();
 documented!(A);
 documented!(A B);
 documented!(A B C);
 documented!(A B C D);
-documented!(A B C D E);
 
-impl<F, Response> Documented<((),)> for F
+impl<F, Response, Reply> Documented<((),), (), Reply> for F
 where
     F: Fn() -> Response,
-    Response: Future<Output: Output>,
+    Response: Future<Output: Output<Reply>>,
 {
     fn describe(operation: &mut Operation<'_>) {
-        <Response::Output as Output>::describe(operation);
+        <Response::Output as Output<Reply>>::describe(operation);
     }
 }
 
@@ -134,31 +140,31 @@ impl<T: JsonSchema> Input for UrlQuery<T> {
     }
 }
 
-impl<T: JsonSchema> Input for Json<T> {
+impl<T: JsonSchema> Input<T> for Json<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.body = Some((JSON, operation.requests.subschema_for::<T>()));
     }
 }
 
-impl<T: JsonSchema> Input for AnyCase<T> {
+impl<T: JsonSchema> Input<T> for AnyCase<T> {
     fn describe(operation: &mut Operation<'_>) {
         Json::<T>::describe(operation);
     }
 }
 
-impl Input for Text {
+impl Input<routes::Text> for Text {
     fn describe(operation: &mut Operation<'_>) {
         operation.body = Some(("application/yaml", json_schema!({ "type": "string" })));
     }
 }
 
-impl Input for Raw {
+impl Input<Bytes> for Raw {
     fn describe(operation: &mut Operation<'_>) {
         operation.body = Some((BYTES, json_schema!({})));
     }
 }
 
-impl Input for Body {
+impl Input<Bytes> for Body {
     fn describe(operation: &mut Operation<'_>) {
         Raw::describe(operation);
         // A file may be empty.
@@ -166,43 +172,49 @@ impl Input for Body {
     }
 }
 
-impl<T: Output> Output for Result<T, Problem> {
+impl<Reply, T: Output<Reply>> Output<Reply> for Result<T, Problem> {
     fn describe(operation: &mut Operation<'_>) {
         T::describe(operation);
     }
 }
 
-impl<T: Output> Output for Result<T, StatusCode> {
+impl<Reply, T: Output<Reply>> Output<Reply> for Result<T, StatusCode> {
     fn describe(operation: &mut Operation<'_>) {
         T::describe(operation);
     }
 }
 
-impl<T: JsonSchema> Output for axum::Json<T> {
+impl<T: JsonSchema> Output<T> for axum::Json<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.response = Some((JSON, operation.responses.subschema_for::<T>()));
     }
 }
 
-impl<T: JsonSchema> Output for Page<T> {
+impl<T: JsonSchema> Output<T> for Page<T> {
     fn describe(operation: &mut Operation<'_>) {
         axum::Json::<T>::describe(operation);
     }
 }
 
-impl Output for &'static str {
+impl<T: JsonSchema> Output<Vec<T>> for Page<[T; 1]> {
+    fn describe(operation: &mut Operation<'_>) {
+        axum::Json::<[T; 1]>::describe(operation);
+    }
+}
+
+impl Output<routes::Text> for &'static str {
     fn describe(operation: &mut Operation<'_>) {
         operation.returns_text("text/plain");
     }
 }
 
-impl Output for String {
+impl Output<routes::Text> for String {
     fn describe(operation: &mut Operation<'_>) {
         <&str>::describe(operation);
     }
 }
 
-impl Output for Body {
+impl Output<Bytes> for Body {
     fn describe(operation: &mut Operation<'_>) {
         operation.response = Some((BYTES, json_schema!({})));
     }

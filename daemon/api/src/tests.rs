@@ -11,7 +11,7 @@ use kernel::Time;
 use tower::ServiceExt as _;
 use wasm_driver::CacheLimits;
 
-use super::{access::Route, *};
+use super::{access::Route, schema::Scope, *};
 
 /// The calls that need no token. Without a valid code or key, they write nothing and log nothing.
 const PUBLIC: &str = "
@@ -90,6 +90,15 @@ async fn post(router: &Router, path: &str, (header, value): (&str, &str), body: 
 }
 
 #[test]
+fn every_call_of_the_table_has_a_handler_and_an_argument_for_each_parameter() {
+    let served = calls::all();
+    for &(method, path, arguments) in schema::routes::ALL {
+        assert!(served.iter().any(|route| route.method == method && route.path == path), "{method} {path}");
+        assert_eq!(path.matches('{').count(), arguments, "{method} {path}");
+    }
+}
+
+#[test]
 fn every_call_needs_admin_unless_it_is_listed_here() {
     let mut listed = BTreeMap::new();
     for (scope, list) in [(None, PUBLIC), (Some(Scope::Read), READ), (Some(Scope::Operate), OPERATE)] {
@@ -118,7 +127,7 @@ async fn each_scope_is_refused_the_calls_beyond_it() {
             (Some(Scope::Admin), "admin"),
         ];
         for (scope, token) in callers {
-            let request = Request::builder().method(method.clone()).uri(&path);
+            let request = Request::builder().method(method).uri(&path);
             let request = request.header("Authorization", format!("Bearer {token}")).body(Body::empty()).unwrap();
             let status = router.clone().oneshot(request).await.unwrap().status();
             let refusals = (status == StatusCode::UNAUTHORIZED, status == StatusCode::FORBIDDEN);
@@ -136,12 +145,12 @@ async fn users_are_refused_every_call_without_a_rule() {
     let token = tokens.create(body, None).unwrap().token;
     let router = api_with(folder.path(), tokens);
     for Route { method, path, .. } in calls::guarded(1).listed {
-        let request = Request::builder().method(method.clone()).uri(path.replace(['{', '}'], ""));
+        let request = Request::builder().method(method).uri(path.replace(['{', '}'], ""));
         let request = request.header("Authorization", format!("Bearer {token}")).body(Body::empty()).unwrap();
         let status = router.clone().oneshot(request).await.unwrap().status();
         assert_eq!(
             status == StatusCode::FORBIDDEN,
-            access::user_rights::rule(&method, &path).is_none(),
+            access::user_rights::rule(&method.parse().unwrap(), &path).is_none(),
             "{method} {path}"
         );
     }

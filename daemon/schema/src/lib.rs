@@ -1,4 +1,4 @@
-//! The JSON of the local API, defined once: responses of the daemon, and bodies of requests.
+//! The local API, defined once: its calls, the responses of the daemon, and the bodies of requests.
 //!
 //! The daemon writes these structs, and all its clients read them. Names, positions and absence of fields are a stable
 //! interface:
@@ -10,6 +10,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `routes.rs` | every call, with its method, path, scope and types |
 //! | `amounts.rs` | amounts of resources, and prices |
 //! | `status.rs`, `peers.rs`, `members.rs`, `overview.rs` | this node, connected nodes, nodes of its domain, and its borrowers |
 //! | `flavours.rs`, `discover.rs`, `machines.rs` | own and foreign offers; search results; usable machines |
@@ -75,6 +76,7 @@ mod receipts;
 mod records;
 mod reservations;
 mod routers;
+pub mod routes;
 mod rows;
 mod services;
 mod sessions;

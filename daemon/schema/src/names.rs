@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Partner;
+use kernel::NodeId;
+
+use super::{ListedPartner, Partner};
 
 /// Node ids are shortened to their end, since all of them start alike.
 pub const END: usize = 8;
 
 /// Returns the names by id: those of the `own` domain's nodes, and for a partner's supernodes that of the partner.
-pub fn with_partners(mut own: BTreeMap<String, String>, partners: Vec<Partner>) -> BTreeMap<String, String> {
-    for Partner { name, supernodes, .. } in partners {
-        own.extend(supernodes.into_iter().map(|supernode| (supernode.node.to_string(), name.clone())));
+pub fn with_partners(mut own: BTreeMap<NodeId, String>, partners: Vec<ListedPartner>) -> BTreeMap<String, String> {
+    for ListedPartner { partner: Partner { name, supernodes, .. }, .. } in partners {
+        own.extend(supernodes.into_iter().map(|supernode| (supernode.node, name.clone())));
     }
-    distinct(own)
+    distinct(own.into_iter().map(|(node, name)| (node.to_string(), name)).collect())
 }
 
 /// Returns the last characters of a node's id.

@@ -3,7 +3,9 @@
 pub(crate) mod blob_writer;
 mod hanging;
 pub(crate) mod patient;
+pub(crate) mod reply;
 pub(crate) mod resumable;
+mod url;
 mod version;
 
 use std::{
@@ -25,6 +27,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use self::{
     hanging::{stay_awake, until_hung},
+    reply::{Reply, read},
     version::VersionCheck,
 };
 use crate::{
@@ -32,7 +35,7 @@ use crate::{
     error::{NoDaemon, Unresponsive},
     events::{Activity, Event},
     names,
-    routes::{self, ApiPath, Route},
+    routes::{self, ApiPath, Bytes, Delete, Get, Post, Put, Route, Text, Upgrade},
 };
 
 /// Size of the parts in which files are sent.
@@ -112,14 +115,6 @@ impl Read for BlockingBody {
     }
 }
 
-/// Reads a response into its type of the API's schema.
-///
-/// # Errors
-/// If a field is missing that every daemon sends.
-pub fn read<T: DeserializeOwned>(response: &Value) -> anyhow::Result<T> {
-    T::deserialize(response).context("unexpected response from the daemon")
-}
-
 impl Client {
     /// Finds a daemon. Requests fail if it has another version.
     pub fn new(locator: impl Locator + 'static, reporter: impl Reporter + 'static) -> anyhow::Result<Self> {
@@ -179,37 +174,37 @@ impl Client {
     }
 
     /// Sends a GET request and reads the response into its type of the API's schema.
-    pub async fn read<T: DeserializeOwned, B>(&self, route: Route<T, B>) -> anyhow::Result<T> {
+    pub async fn read<T: DeserializeOwned>(&self, route: Route<Get, T>) -> anyhow::Result<T> {
         read(&self.get(route).await?)
     }
 
     /// Sends a POST request with a JSON body.
-    pub async fn post<T, B: Serialize>(&self, path: Route<T, B>, body: &B) -> anyhow::Result<Value> {
-        self.send(self.request(Method::POST, path)?.json(body)).await
+    pub async fn post<T, B: Serialize>(&self, route: Route<Post<B>, T>, body: &B) -> anyhow::Result<Reply<T>> {
+        self.send(self.request(Method::POST, route.path)?.json(body)).await.map(Reply::new)
     }
 
     /// Sends a POST request with an empty body, for calls whose path says everything.
-    pub async fn post_empty(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
-        self.send(self.request(Method::POST, path)?.json(&json!({}))).await
+    pub async fn post_empty<T>(&self, route: Route<Post, T>) -> anyhow::Result<Reply<T>> {
+        self.send(self.request(Method::POST, route.path)?.json(&json!({}))).await.map(Reply::new)
     }
 
     /// Sends a PUT request with a JSON body.
-    pub async fn put<T, B: Serialize>(&self, path: Route<T, B>, body: &B) -> anyhow::Result<Value> {
-        self.send(self.request(Method::PUT, path)?.json(body)).await
+    pub async fn put<T, B: Serialize>(&self, route: Route<Put<B>, T>, body: &B) -> anyhow::Result<Reply<T>> {
+        self.send(self.request(Method::PUT, route.path)?.json(body)).await.map(Reply::new)
     }
 
     /// Sends a DELETE request.
-    pub async fn delete(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
-        self.send(self.request(Method::DELETE, path)?).await
+    pub async fn delete<T>(&self, route: Route<Delete, T>) -> anyhow::Result<Reply<T>> {
+        self.send(self.request(Method::DELETE, route.path)?).await.map(Reply::new)
     }
 
     /// Sends a POST request with raw bytes.
-    pub async fn upload(&self, path: impl Into<ApiPath>, bytes: Vec<u8>) -> anyhow::Result<Value> {
-        self.send(self.request(Method::POST, path)?.body(bytes)).await
+    pub async fn upload<T>(&self, route: Route<Post<Bytes>, T>, bytes: Vec<u8>) -> anyhow::Result<Reply<T>> {
+        self.send(self.request(Method::POST, route.path)?.body(bytes)).await.map(Reply::new)
     }
 
     /// Sends a POST request with the bytes of a file.
-    pub(crate) async fn upload_file(&self, path: impl Into<ApiPath>, file: &Path) -> anyhow::Result<Value> {
+    pub(crate) async fn upload_file<T>(&self, route: Route<Post<Bytes>, T>, file: &Path) -> anyhow::Result<Reply<T>> {
         let cannot = || format!("cannot read {}", file.display());
         let open = tokio::fs::File::open(file).await.with_context(cannot)?;
         let length = open.metadata().await.with_context(cannot)?.len();
@@ -221,24 +216,24 @@ impl Client {
             bar.advance(count as u64);
             Ok::<_, std::io::Error>((count > 0).then_some((chunk, (open, bar))))
         });
-        let mut request = self.request(Method::POST, path)?.body(Body::wrap_stream(chunks));
+        let mut request = self.request(Method::POST, route.path)?.body(Body::wrap_stream(chunks));
         // The daemon makes room for that much. Files of /proc have the length 0, although they have content.
         if length > 0 {
             request = request.header(reqwest::header::CONTENT_LENGTH, length);
         }
         let response = self.send(request).await;
         bar.finish();
-        response
+        response.map(Reply::new)
     }
 
     /// Sends a request with bytes that are still being made.
-    pub(crate) async fn upload_pieces(
+    pub(crate) async fn upload_pieces<M: routes::Method<Body = Bytes>, T>(
         &self,
-        method: Method,
-        path: impl Into<ApiPath>,
+        route: Route<M, T>,
         pieces: impl Stream<Item = Vec<u8>> + Send + 'static,
-    ) -> anyhow::Result<Value> {
-        self.send(self.request(method, path)?.body(Body::wrap_stream(pieces.map(Ok::<_, std::io::Error>)))).await
+    ) -> anyhow::Result<Reply<T>> {
+        let body = Body::wrap_stream(pieces.map(Ok::<_, std::io::Error>));
+        self.send(self.request(M::NAME.parse()?, route.path)?.body(body)).await.map(Reply::new)
     }
 
     /// Sends a GET request whose response is bytes.
@@ -249,7 +244,7 @@ impl Client {
     /// Sends a GET request with the headers of an upgrade, and returns the connection.
     pub async fn upgrade(
         &self,
-        path: impl Into<ApiPath>,
+        path: Route<Get, Upgrade>,
         headers: impl IntoIterator<Item = (&'static str, String)>,
     ) -> anyhow::Result<reqwest::Upgraded> {
         // Such a request starts a program.
@@ -279,7 +274,7 @@ impl Client {
     }
 
     /// Sends a GET request whose response is text.
-    pub async fn text(&self, path: impl Into<ApiPath>) -> anyhow::Result<String> {
+    pub async fn text(&self, path: Route<Get, Text>) -> anyhow::Result<String> {
         let request = self.request(Method::GET, path)?;
         let response = self.exchange(request).await?;
         Ok(response.error_for_status()?.text().await?)
@@ -355,7 +350,7 @@ impl Client {
         if self.is_for_lab {
             base.set_path(&format!("{}{LAB_PREFIX}", base.path().trim_end_matches('/')));
         }
-        Ok(self.http.request(method, path.into().to_url(&base)?).bearer_auth(token))
+        Ok(self.http.request(method, url::of(&path.into(), &base)?).bearer_auth(token))
     }
 
     /// Returns a request about the daemon itself, which never goes to its lab's node.

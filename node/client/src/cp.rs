@@ -7,7 +7,7 @@ mod unpack;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use daemon_schema::{ApiError, Volume, VolumeState};
+use daemon_schema::{ApiError, Submitted, Volume, VolumeState};
 use futures::stream;
 use rear_proto::Code;
 use tokio::{sync::mpsc, task::spawn_blocking};
@@ -15,7 +15,7 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use crate::{
     Client,
     error::is_closed,
-    routes::Route,
+    routes::{Bytes, Get, Post, Route},
     text::{Cell as _, listed_paths},
     volumes::{export, remote::Patience},
 };
@@ -37,7 +37,7 @@ pub struct InVolume {
 /// Copies from the container with these `files`. If that fails, returns the volume of `service` that can still be tried.
 pub async fn download(
     client: &Client,
-    files: Route,
+    files: Route<Get, Bytes>,
     name: &str,
     service: Option<&str>,
     from: &str,
@@ -76,7 +76,7 @@ impl InVolume {
 }
 
 /// Copies into the container with these `files`.
-pub async fn upload(client: &Client, files: Route, from: &str, to: &str) -> anyhow::Result<()> {
+pub async fn upload(client: &Client, files: Route<Post<Bytes>, Submitted>, from: &str, to: &str) -> anyhow::Result<()> {
     let source = std::fs::canonicalize(from).with_context(|| format!("cannot read {from}"))?;
     let is_missing = |error: &anyhow::Error| {
         let refusal = error.downcast_ref::<ApiError>();
@@ -95,9 +95,7 @@ pub async fn upload(client: &Client, files: Route, from: &str, to: &str) -> anyh
     let listing = spawn_blocking(move || pack::list(&source, &name, leave_out)).await??;
     let (pieces, mut packed) = mpsc::channel(1);
     let packing = spawn_blocking(move || pack::pack(listing, pieces));
-    let sent = client
-        .upload_pieces(reqwest::Method::POST, path, stream::poll_fn(move |context| packed.poll_recv(context)))
-        .await;
+    let sent = client.upload_pieces(path, stream::poll_fn(move |context| packed.poll_recv(context))).await;
     let changed = match packing.await? {
         // The daemon has closed the connection, and `sent` has the reason.
         Err(error) if is_closed(&error) => return sent.map(drop),

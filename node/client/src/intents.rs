@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use daemon_schema::{ApiError, Intent, Phase, SubmitBody};
+use daemon_schema::{ApiError, Intent, Phase};
 use kernel::{IntentId, Span};
 use rear_proto::Code;
 use system::clock::Stopwatch;
 
 use crate::{
     Client,
-    routes::{self, Route},
+    routes::{self, Get, Route},
 };
 
 /// The longest time for which a request lets the daemon wait for a change.
@@ -35,7 +35,7 @@ pub async fn is_taken(client: &Client, name: &str) -> anyhow::Result<bool> {
 }
 
 /// Returns the route that responds with an intent once its version exceeds `after`, or after a while, but within `remaining`.
-pub fn next_change(id: IntentId, after: u64, remaining: Duration) -> Route<Intent, SubmitBody> {
+pub fn next_change(id: IntentId, after: u64, remaining: Duration) -> Route<Get, Intent> {
     routes::intent(id).with_query("after", after).with_query("waitMs", remaining.min(LONG_POLL).as_millis())
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `connection.rs`, `routes.rs` | sends requests to a daemon; the routes of its API, with their types |
+//! | `connection.rs` | sends requests for the [`routes`] to a daemon |
 //! | `events.rs`, `wait.rs`, `error.rs` | progress; waiting; the errors that callers tell apart |
 //! | `submission.rs` | plans and submits every kind of workload |
 //! | `intents.rs` | finds workloads, and waits for their changes |
@@ -29,13 +29,17 @@ pub mod logins;
 pub mod names;
 pub mod packages;
 pub mod packing;
-pub mod routes;
 mod stamps;
 pub mod submission;
 pub mod text;
 pub mod volumes;
 pub mod wait;
 
-pub use connection::{Client, Endpoint, Locator, patient::PatientClient, read};
+pub use connection::{
+    Client, Endpoint, Locator,
+    patient::PatientClient,
+    reply::{Json, Reply, read},
+};
+pub use daemon_schema::routes;
 pub use events::Reporter;
 pub use submission::Submission;

@@ -8,13 +8,12 @@ use std::{
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use archive::{Destination, Kind};
-use daemon_schema::{CheckRevisionBody, Fetched, FolderParts, LibraryFile, PublishBody, RevisionBody, Uploaded};
+use daemon_schema::{CheckRevisionBody, Done, Fetched, FolderParts, LibraryFile, PublishBody, RevisionBody, Uploaded};
 use kernel::Digest;
 use rear_proto::library::MAX_BLOBS;
-use serde_json::Value;
 
 use crate::{
-    Client,
+    Client, Reply,
     packing::{
         decisions::{Undecided, with_decisions},
         listing::{File, Listing, Purpose, RULES, Source, Walk},
@@ -30,7 +29,11 @@ use crate::{
 const MAX_PARTS: usize = MAX_BLOBS - 2;
 
 /// Stores the files at some paths as a draft. Returns the daemon's response, and the number of files.
-pub async fn publish(client: &Client, revision: &RevisionBody, paths: &[PathBuf]) -> anyhow::Result<(Value, usize)> {
+pub async fn publish(
+    client: &Client,
+    revision: &RevisionBody,
+    paths: &[PathBuf],
+) -> anyhow::Result<(Reply<Done>, usize)> {
     let mut found = Vec::new();
     let mut left_out = Vec::new();
     for listing in with_decisions(&*client.reporter, |undecided| {

@@ -249,7 +249,7 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
             let keep = Some(keep);
             let body =
                 FollowLibraryBody { partner, pattern, licences, kinds, with_file, max_bytes, interval, files, keep };
-            let response = client.post(routes::library_subscriptions(), &body).await?;
+            let response = client.post(routes::subscribe_to_library(), &body).await?;
             print_response(global, &response, |SubscriptionChanged { id }| {
                 terminal::escape_controls(&format!("created subscription {id} {what}"))
             })

@@ -159,7 +159,7 @@ pub(crate) async fn reserve(global: &Global, args: ReserveArgs) -> anyhow::Resul
     let ReserveArgs { flavour, provider, cpu, memory, pods, storage, gpu, hold, term, activate_within } = args;
     let resources = AmountsBody { cpu, memory, pods, storage, gpu };
     let body = ReserveBody { flavour, provider, resources, hold, term, activate_within };
-    let response = global.client()?.post(routes::reservations(), &body).await?;
+    let response = global.client()?.post(routes::reserve(), &body).await?;
     print_fields(global, &response)
 }
 
@@ -183,7 +183,7 @@ pub(crate) async fn release(global: &Global, body: ReleaseBody) -> anyhow::Resul
             terminal::eprint_line(&format!("note: {}", super::lending::evict::outcome(global, eviction)))
         });
     }
-    print_response(global, &response, |_: Value| format!("released {}", terminal::escape_controls(&body.id)))
+    print_response(global, &response.json, |_: Value| format!("released {}", terminal::escape_controls(&body.id)))
 }
 
 /// Offers the flavour that a file describes.
@@ -208,7 +208,7 @@ async fn offer(global: &Global, file: &Path) -> anyhow::Result<()> {
             ensure!(is_program, "{program} is not executable: run `chmod +x {program}`");
         }
     }
-    let response = global.client()?.post(routes::flavours(), &OfferBody(offer)).await?;
+    let response = global.client()?.post(routes::offer(), &OfferBody(offer)).await?;
     print_fields(global, &response)
 }
 

@@ -64,7 +64,7 @@ fn calls(document: &Value) -> String {
     let mut groups = Vec::<(String, String)>::new();
     // The document sorts by path; the routes have the order of their importance.
     for route in calls::all().into_iter().filter(|route| route.group != ELSEWHERE) {
-        let operation = &document["paths"][&route.path][route.method.as_str().to_lowercase()];
+        let operation = &document["paths"][&route.path][route.method.to_lowercase()];
         let query =
             operation["parameters"].as_array().into_iter().flatten().filter(|parameter| parameter["in"] == "query");
         // All lists have the same ones, which the text explains.

@@ -9,7 +9,6 @@ use axum::{
     routing::MethodRouter,
 };
 use daemon_http::{body::UrlQuery, problem::Problem};
-use daemon_views::page::Page;
 use rear_proto::{Code, Refusal};
 use schemars::JsonSchema;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -26,36 +25,6 @@ pub(crate) struct Part {
     after: Option<String>,
     /// The most rows.
     limit: Option<usize>,
-}
-
-/// A handler with the arguments `A` that returns a list.
-pub(crate) trait Lister<A> {
-    type Row: Row + DeserializeOwned;
-}
-
-impl<H: Fn(A) -> F, A, F: Future<Output = Result<L, Problem>>, L: List> Lister<(A,)> for H {
-    type Row = L::Row;
-}
-
-impl<H: Fn(A, B) -> F, A, B, F: Future<Output = Result<L, Problem>>, L: List> Lister<(A, B)> for H {
-    type Row = L::Row;
-}
-
-/// A response with rows.
-pub(crate) trait List {
-    type Row: Row + DeserializeOwned;
-}
-
-impl<R: Row + DeserializeOwned> List for Page<Vec<R>> {
-    type Row = R;
-}
-
-impl<R: Row + DeserializeOwned> List for Page<[R; 1]> {
-    type Row = R;
-}
-
-impl<R: Row + DeserializeOwned> List for axum::Json<Vec<R>> {
-    type Row = R;
 }
 
 /// The type of a list's rows.

@@ -45,7 +45,7 @@ use crate::{
     answer::Answer,
     callers::caller::Caller,
     operation::{Input, Operation, Output},
-    schema::{ReplicaStatus, Restarted, Submitted},
+    schema::{ReplicaStatus, Restarted, Submitted, routes},
     tables::resolve,
 };
 
@@ -219,9 +219,9 @@ impl Input for WebSocket {
     fn describe(_: &mut Operation<'_>) {}
 }
 
-impl Output for Switching {
+impl Output<routes::Upgrade> for Switching {
     fn describe(operation: &mut Operation<'_>) {
-        <Body as Output>::describe(operation);
+        <Body as Output<_>>::describe(operation);
     }
 }
 

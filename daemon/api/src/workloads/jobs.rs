@@ -93,7 +93,7 @@ impl<S: Send + Sync> FromRequest<S> for Changes {
     }
 }
 
-impl Input for Changes {
+impl Input<RetryBody> for Changes {
     fn describe(operation: &mut Operation<'_>) {
         Json::<RetryBody>::describe(operation);
         operation.is_body_optional = true;

@@ -4,16 +4,14 @@ use std::io::{self, BufWriter, Write};
 
 use daemon_schema::Uploaded;
 use rear_proto::library::Blob;
-use reqwest::Method;
-use serde_json::Value;
 use tokio::{
     runtime::Handle,
     sync::{mpsc, oneshot},
 };
 
 use crate::{
-    Client, read,
-    routes::{self, ApiPath},
+    Client, Reply, read,
+    routes::{self, Bytes, Method, Route},
 };
 
 /// Large enough that passing a piece between threads costs little.
@@ -21,24 +19,23 @@ const PIECE: usize = 256 << 10;
 
 /// Blocks until the node has stored everything that `write` writes.
 pub(crate) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
-    let Uploaded { digest, size } = read(&send(client, Method::POST, routes::blobs().into(), write)?)?;
+    let Uploaded { digest, size } = read(&send(client, routes::blobs(), write)?)?;
     Ok(Blob { digest, size: size as u64 })
 }
 
 /// Sends a request whose body is what `write` writes, and blocks until its response.
-pub(super) fn send(
+pub(super) fn send<M: Method<Body = Bytes> + 'static, T: 'static>(
     client: &Client,
-    method: Method,
-    path: ApiPath,
+    route: Route<M, T>,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> anyhow::Result<Value> {
+) -> anyhow::Result<Reply<T>> {
     let client = client.clone();
     let (sender, mut pieces) = mpsc::channel(4);
     let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
     let (ended, running) = oneshot::channel();
     let request = tokio::spawn(async move {
         let _running = running;
-        client.upload_pieces(method, path, pieces).await
+        client.upload_pieces(route, pieces).await
     });
     let mut writer = BufWriter::with_capacity(PIECE, Pieces { sender, ended });
     let written = write(&mut writer).and_then(|()| writer.flush());

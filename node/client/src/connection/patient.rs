@@ -13,7 +13,7 @@ use crate::{
     error::{NoDaemon, Unresponsive, is_lab_away, is_restarting},
     events::Event,
     read,
-    routes::{ApiPath, Route},
+    routes::{ApiPath, Get, Route},
 };
 
 /// Pause between two attempts to reach the daemon.
@@ -52,7 +52,7 @@ impl PatientClient {
     }
 
     /// Does the same as [`Self::get`], and reads the response into its type.
-    pub async fn read<T: DeserializeOwned, B>(&mut self, route: Route<T, B>) -> anyhow::Result<T> {
+    pub async fn read<T: DeserializeOwned>(&mut self, route: Route<Get, T>) -> anyhow::Result<T> {
         read(&self.get(route).await?)
     }
 

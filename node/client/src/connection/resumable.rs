@@ -12,7 +12,6 @@ use std::{
 use anyhow::Context as _;
 use daemon_schema::{ApiError, UploadBody, UploadProgress};
 use rear_proto::{Code, library::Blob};
-use reqwest::Method;
 use tokio::runtime::Handle;
 use worker::archive::Hashing;
 
@@ -74,7 +73,7 @@ fn attempt(
         let route = routes::upload(digest).with_query("size", size).with_query("offset", progress.received);
         let wanted = progress.received..size;
         let write_rest = |to: &mut dyn Write| write(&mut Section { to, wanted, position: 0 });
-        match blob_writer::send(client, Method::PUT, route.into(), write_rest) {
+        match blob_writer::send(client, route, write_rest) {
             // The node has accepted the blob without reading all of it, since another command has just sent the same.
             Err(error) if error.is::<io::Error>() => {}
             sent => drop(sent?),

@@ -100,7 +100,7 @@ fn git(folder: &Path, arguments: &[&str]) -> Option<Vec<u8>> {
 
 /// Completes the record of a job that has just been submitted or retried. The job runs even if that fails.
 pub async fn send(client: &Client, id: IntentId, name: &str, body: &RecordBody) {
-    if let Err(error) = client.put(routes::record(id), body).await {
+    if let Err(error) = client.put(routes::update_record(id), body).await {
         let text = format!("warning: the job's record lacks its files, packages and commit: {error:#}");
         client.reporter.report(Event::Job { name, text: &text });
     }

@@ -7,7 +7,7 @@ use kernel::Digest;
 
 use crate::{
     Client, read,
-    routes::{self, Route},
+    routes::{self, Get, Route},
     text::count,
 };
 
@@ -15,7 +15,7 @@ use crate::{
 const NAMED: usize = 10;
 
 /// Returns the route of the check. The node reads the archive `suspect` in full.
-pub fn route(job: impl Display, suspect: Option<Digest>) -> Route<StoredResults> {
+pub fn route(job: impl Display, suspect: Option<Digest>) -> Route<Get, StoredResults> {
     routes::stored_results(job).with_optional("verify", suspect)
 }
 

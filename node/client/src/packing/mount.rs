@@ -135,6 +135,6 @@ impl LocalMount {
 /// Makes uploaded parts the current version of the folder at a path, and returns its reference.
 pub(crate) async fn store_parts(client: &Client, path: &Path, parts: FolderParts) -> anyhow::Result<String> {
     let body = FolderBody { name: local_folder::name(path), parts };
-    let StoredFolder { reference } = read(&client.post(routes::folders(), &body).await?)?;
+    let StoredFolder { reference } = read(&client.post(routes::store_folder(), &body).await?)?;
     Ok(reference)
 }

@@ -69,22 +69,28 @@ impl SubmitOptions {
     ) -> anyhow::Result<Value> {
         let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: self.contract.clone() };
         if let Some(number) = self.backup {
-            return client.post(routes::backup(full_name(&intent.name, self.user), number), &body).await;
+            return Ok(client
+                .post(routes::submit_backup(full_name(&intent.name, self.user), number), &body)
+                .await?
+                .json);
         }
         let deletes_data = self.deletes_data.then_some(true);
         match (origin, &self.contract) {
             (Origin::Application { names }, None) => {
                 let body = ApplicationBody { intent: body.intent, names: names.clone() };
-                client.post(routes::applications().with_optional("deleteData", deletes_data), &body).await
+                Ok(client.post(routes::applications().with_optional("deleteData", deletes_data), &body).await?.json)
             }
             (Origin::Intent | Origin::Job { .. }, None)
                 if (self.replaces || self.deletes_data) && is_taken(client, &intent.name).await? =>
             {
-                client.put(routes::intent(&intent.name).with_optional("deleteData", deletes_data), &body).await
+                Ok(client
+                    .put(routes::update_intent(&intent.name).with_optional("deleteData", deletes_data), &body)
+                    .await?
+                    .json)
             }
             (Origin::Intent | Origin::Job { .. } | Origin::Application { .. }, _) => {
-                let route = routes::intents().with_optional("deleteData", deletes_data);
-                client.post(route.with_optional("uniqueName", may_rename.then_some(true)), &body).await
+                let route = routes::submit_intent().with_optional("deleteData", deletes_data);
+                Ok(client.post(route.with_optional("uniqueName", may_rename.then_some(true)), &body).await?.json)
             }
         }
     }

@@ -34,7 +34,7 @@ pub async fn back_up(client: &Client, name: &str, body: &BackupBody) -> anyhow::
             Some(state) => finish(state).await?.backups.iter().map(|backup| backup.number).collect(),
             None => Vec::new(),
         };
-        let state = finish(read(&client.post(routes::backups_of(name), body).await?)?).await?;
+        let state = finish(read(&client.post(routes::start_backup(name), body).await?)?).await?;
         Ok((earlier, state))
     };
     Patience::FOR_RESTART.retry(client, &format!("backing up {name}"), attempt).await

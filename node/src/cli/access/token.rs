@@ -49,7 +49,7 @@ pub(crate) async fn token(global: &Global, command: TokenCommand) -> anyhow::Res
         TokenCommand::Create { name, user, scope, ttl } => {
             let body = TokenBody { name, user, scope, ttl: Some(ttl) };
             let client = global.client()?;
-            let created = client.post(routes::tokens(), &body).await?;
+            let created = client.post(routes::create_token(), &body).await?;
             if global.json() {
                 return Ok(terminal::print_line(&created.to_string())?);
             }

@@ -39,7 +39,7 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
     if args.screen {
         let name = args.name.clone().unwrap_or_else(|| format!("screen-{:06x}", rand::random::<u32>() >> 8));
         let body = TokenBody { name: name.clone(), user: None, scope: Scope::Read, ttl: Some(args.ttl) };
-        let NewToken { token, .. } = response::read(&client.post(routes::tokens(), &body).await?)?;
+        let NewToken { token, .. } = response::read(&client.post(routes::create_token(), &body).await?)?;
         let revoke = format!("to disable this link, run `tombolo token revoke {}`", shell_words::quote(&name));
         return show(global, &client.dashboard_url(&format!("token={token}&scope=read")), &revoke);
     }

@@ -36,7 +36,7 @@ pub(crate) async fn evict(global: &Global, args: EvictArgs) -> anyhow::Result<()
     let response = if args.undo {
         client.delete(routes::eviction(&workload)).await?
     } else {
-        client.post(routes::evictions(), &EvictBody { workload, reason: args.reason }).await?
+        client.post(routes::evict(), &EvictBody { workload, reason: args.reason }).await?
     };
     let line = |eviction: &Eviction| {
         if args.undo {

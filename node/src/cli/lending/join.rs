@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{bail, ensure};
 use clap::Args;
-use client::{Client, routes, wait};
+use client::{Client, Reply, routes, wait};
 use daemon::{
     api::schema::{
         AcceptedKind, ApiError, BorrowBody, DiscoverBody, Discovered, Flavour, InvitationReply, Machine, Member,
@@ -132,7 +132,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
 }
 
 /// Accepts a token. If its domain can't be reached, the error has a line with which that domain connects to this one instead.
-async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Result<Value> {
+async fn accept(client: &Client, body: &BorrowBody, lends: bool) -> anyhow::Result<Reply<TokenAccepted>> {
     let error = match client.post(routes::accept_loan(), body).await {
         Ok(response) => return Ok(response),
         Err(error) => error,

@@ -11,12 +11,11 @@ mod terms;
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
-use client::routes;
+use client::{Reply, routes};
 use daemon::api::schema::{EndLoanBody, Flavour, Lent, LoanBody, Pool, PoolBody, PoolInvitation, PoolInvitationBody};
 use federation::WarningKind;
 use kernel::Span;
 use rear_proto::limits;
-use serde_json::Value;
 
 use super::setup::{self, NewNode, ReadyNode};
 use crate::{
@@ -146,7 +145,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         }
         return if global.json() { terminal::print_json(&node.status.lending) } else { Ok(()) };
     }
-    let response = node.client()?.post(routes::loans(), &body).await?;
+    let response = node.client()?.post(routes::lend(), &body).await?;
     if global.json() {
         return terminal::print_json(&response);
     }
@@ -196,9 +195,9 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
     prepare(node, args, lends && args.node.is_none()).await?;
     let client = node.client()?;
     if is_new {
-        client.post(routes::pools(), &PoolBody { name: name.to_owned() }).await?;
+        client.post(routes::found_pool(), &PoolBody { name: name.to_owned() }).await?;
     }
-    let lent = if lends { Some(client.post(routes::loans(), &body).await?) } else { None };
+    let lent = if lends { Some(client.post(routes::lend(), &body).await?) } else { None };
     let invited = match args.to.clone() {
         Some(to) => Some(
             client
@@ -211,7 +210,7 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
         None => None,
     };
     if global.json() {
-        return match invited.or(lent) {
+        return match invited.as_deref().or(lent.as_deref()) {
             Some(response) => terminal::print_json(&response),
             None => terminal::print_json(&pool::find(&client, name).await?),
         };
@@ -243,10 +242,14 @@ async fn lend_to_pool(global: &Global, node: &mut ReadyNode<'_>, args: &LendArgs
 }
 
 /// Lends this machine to a pool that the node has just joined. Returns the daemon's response.
-pub(super) async fn to_joined_pool(global: &Global, node: &mut ReadyNode<'_>, pool: String) -> anyhow::Result<Value> {
+pub(super) async fn to_joined_pool(
+    global: &Global,
+    node: &mut ReadyNode<'_>,
+    pool: String,
+) -> anyhow::Result<Reply<Lent>> {
     let args = LendArgs { pool: Some(pool), ..LendArgs::default() };
     prepare(node, &args, true).await?;
-    let response = node.client()?.post(routes::loans(), &args.body()?).await?;
+    let response = node.client()?.post(routes::lend(), &args.body()?).await?;
     if !global.json() {
         describe(global, node, &args, &response).await?;
     }
@@ -306,7 +309,12 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
 }
 
 /// Prints the terms of the loan in the daemon's response, and returns that loan.
-async fn describe(global: &Global, node: &ReadyNode<'_>, args: &LendArgs, response: &Value) -> anyhow::Result<Lent> {
+async fn describe(
+    global: &Global,
+    node: &ReadyNode<'_>,
+    args: &LendArgs,
+    response: &Reply<Lent>,
+) -> anyhow::Result<Lent> {
     let lent: Lent = response::read(response)?;
     let is_this_machine = args.node.is_none();
     let settings = node.settings()?.filter(|_| is_this_machine);

@@ -4,10 +4,9 @@ use std::io::{self, IsTerminal as _};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
-use client::{Client, routes};
-use daemon::api::schema::{LabAction, LabState, NodeRole, Pool, ProposeBody, Status, VoteBody};
+use client::{Client, Reply, routes};
+use daemon::api::schema::{LabAction, LabState, NodeRole, Pool, ProposeBody, Proposed, Status, VoteBody};
 use kernel::Span;
-use serde_json::Value;
 
 use super::lend::{self, CreatePoolArgs, LendArgs, partner_name, pool};
 use crate::{
@@ -188,7 +187,7 @@ fn confirm(question: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn propose(client: &Client, pool: &Pool, body: &ProposeBody) -> anyhow::Result<Value> {
+async fn propose(client: &Client, pool: &Pool, body: &ProposeBody) -> anyhow::Result<Reply<Proposed>> {
     client.post(routes::proposals(pool.id), body).await
 }
 

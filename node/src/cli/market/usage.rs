@@ -93,7 +93,7 @@ pub(crate) async fn usage(global: &Global, args: UsageArgs) -> anyhow::Result<()
     by.dedup();
     let groups = by.iter().map(|group| group.name()).collect::<Vec<_>>().join(",");
     let filters = [("from", from.or(month.clone())), ("to", to.or(month)), ("partner", partner), ("user", user)];
-    let mut path = if receipts { routes::receipts() } else { routes::usage().with_query("by", &groups) };
+    let mut path = if receipts { routes::receipts().path } else { routes::usage().with_query("by", &groups).path };
     for (field, value) in &filters {
         path = path.with_optional(field, value.as_ref());
     }

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
+use client::Json;
 use daemon::api::schema::Done;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -13,11 +14,11 @@ pub(crate) use client::read;
 /// Prints the response as JSON if `--json` is set, otherwise the text that `words` makes of it.
 pub(crate) fn print_response<T: DeserializeOwned>(
     global: &Global,
-    response: &Value,
+    response: &impl Json<T>,
     describe: impl FnOnce(T) -> String,
 ) -> anyhow::Result<()> {
     if global.json() {
-        return terminal::print_json(response);
+        return terminal::print_json(response.json());
     }
     Ok(terminal::print_line(&describe(read(response)?))?)
 }
@@ -54,7 +55,7 @@ impl Invitation {
 }
 
 /// Prints `what`; if the partner has not confirmed it yet, prints that and the reason.
-pub(crate) fn print_confirmation(global: &Global, response: &Value, what: &str) -> anyhow::Result<()> {
+pub(crate) fn print_confirmation(global: &Global, response: &impl Json<Done>, what: &str) -> anyhow::Result<()> {
     let mut remark = None;
     print_response(global, response, |Done { done, reason, note }| {
         remark = note;

@@ -196,7 +196,7 @@ pub(crate) async fn federation(global: &Global, command: FederationCommand) -> a
                 .await
         }
         FederationCommand::Delete { name } => {
-            let response = global.client()?.delete(routes::federation(&name)).await?;
+            let response = global.client()?.delete(routes::delete_federation(&name)).await?;
             print_response(global, &response, |FederationDeleted { .. }| {
                 terminal::escape_controls(&format!("deleted federation {name}"))
             })
@@ -211,7 +211,7 @@ async fn propose(global: &Global, command: ProposeCommand) -> anyhow::Result<()>
             let StatuteArgs { policy, closed, least_term } = statute;
             let lasts = Some(lasts);
             let body = CreateFederationBody { name, description, members, policy, closed, least_term, lasts };
-            let response = global.client()?.post(routes::federations(), &body).await?;
+            let response = global.client()?.post(routes::create_federation(), &body).await?;
             return proposed(global, &response);
         }
         ProposeCommand::Add { federation, member, lasts: VotingPeriodArgs { lasts } } => {

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use client::{
     Client,
-    routes::{self, Route},
+    routes::{self, Post, Route},
 };
 use daemon::api::schema::{
     AcceptBody, ApproveBody, CertificateBody, Consequences, Done, LabAction, Obstacle, OwnFederator, Partner,
@@ -298,7 +298,7 @@ pub(in crate::cli) fn print_notes(global: &Global, Consequences { notes, .. }: &
 }
 
 /// Suspends or resumes a partnership.
-async fn switch(global: &Global, route: Route, done: &str) -> anyhow::Result<()> {
+async fn switch(global: &Global, route: Route<Post, Partner>, done: &str) -> anyhow::Result<()> {
     let response = global.client()?.post_empty(route).await?;
     response::print_response(global, &response, |partner| describe_change(&partner, done))
 }
@@ -315,7 +315,7 @@ async fn plan(global: &Global, args: PlanArgs, register: bool) -> anyhow::Result
         )
     };
     let body = PlanBody { name, federation_id: id, address, secret, register };
-    let response = global.client()?.post(routes::partners(), &body).await?;
+    let response = global.client()?.post(routes::add_partner(), &body).await?;
     print_confirmation(global, &response, &what)
 }
 
@@ -331,7 +331,7 @@ async fn replace_secret(global: &Global, name: &str, secret: String) -> anyhow::
     print_confirmation(global, &response, &format!("replaced the secret for {name}"))
 }
 
-async fn change_registration(global: &Global, name: &str, route: Route, done: &str) -> anyhow::Result<()> {
+async fn change_registration(global: &Global, name: &str, route: Route<Post, Done>, done: &str) -> anyhow::Result<()> {
     let response = global.client()?.post_empty(route).await?;
     print_confirmation(global, &response, &format!("{done} {name}"))
 }

@@ -70,7 +70,7 @@ pub(crate) async fn subscription(global: &Global, command: SubscriptionCommand) 
                 interval: Some(interval),
                 detail: Some(detail),
             };
-            let response = global.client()?.post(routes::subscriptions(), &body).await?;
+            let response = global.client()?.post(routes::subscribe(), &body).await?;
             response::print_response(global, &response, |SubscriptionChanged { id }| {
                 terminal::escape_controls(&format!("created subscription {id} to {partner}"))
             })

@@ -2,8 +2,8 @@
 //! partners.
 
 use clap::{Args, Subcommand};
-use client::routes::{self, Route};
-use daemon::api::schema::{FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody};
+use client::routes::{self, Post, Route};
+use daemon::api::schema::{Done, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody};
 
 use crate::{
     cli::{
@@ -154,14 +154,14 @@ pub(crate) async fn federator(global: &Global, command: FederatorCommand) -> any
         FederatorCommand::Show => client.get(routes::federator()).await?,
         FederatorCommand::Set(FederatorArgs { operator, country, mcc, mnc, locator }) => {
             let mnc = Some(mnc).filter(|mnc| !mnc.is_empty());
-            client.put(routes::federator(), &FederatorBody { operator, country, mcc, mnc, locator }).await?
+            client.put(routes::set_federator(), &FederatorBody { operator, country, mcc, mnc, locator }).await?.json
         }
         FederatorCommand::Secret => {
             let response = client.post_empty(routes::federator_secret()).await?;
             return response::print_response(global, &response, |Secret { secret }| secret);
         }
         FederatorCommand::Delete => {
-            let response = client.delete(routes::federator()).await?;
+            let response = client.delete(routes::delete_federator()).await?;
             return print_confirmation(global, &response, "deleted this domain's description");
         }
     };
@@ -177,7 +177,7 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
         ZoneCommand::Create(CreateArgs { zone, node, label, geolocation, city, region, locality, country }) => {
             let what = format!("created zone {zone}");
             let body = ZoneBody { id: zone, nodes: node, label, geolocation, city, state: region, locality, country };
-            let response = global.client()?.post(routes::zones(), &body).await?;
+            let response = global.client()?.post(routes::create_zone(), &body).await?;
             print_confirmation(global, &response, &what)
         }
         ZoneCommand::Delete { zone } => {
@@ -190,11 +190,11 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
         }
         ZoneCommand::Share { zone: Some(zone), federation: Some(federation), limit, .. } => {
             let body = FederationShareBody { limit: limit.as_deref().map(amounts::list).transpose()? };
-            let response = global.client()?.put(routes::zone_federation(&zone, &federation), &body).await?;
+            let response = global.client()?.put(routes::share_with_federation(&zone, &federation), &body).await?;
             print_confirmation(global, &response, &format!("shared zone {zone} with federation {federation}"))
         }
         ZoneCommand::Unshare { zone: Some(zone), federation: Some(federation), .. } => {
-            let response = global.client()?.delete(routes::zone_federation(&zone, &federation)).await?;
+            let response = global.client()?.delete(routes::unshare_from_federation(&zone, &federation)).await?;
             print_confirmation(global, &response, &format!("stopped sharing zone {zone} with federation {federation}"))
         }
         ZoneCommand::Share { partner: None, .. } | ZoneCommand::Unshare { partner: None, .. } => {
@@ -228,7 +228,7 @@ fn name_or_all(zone: Option<&str>) -> String {
 async fn post_for_zone(
     global: &Global,
     PartnerZoneArgs { zone, partner }: PartnerZoneArgs,
-    route: fn(String) -> Route<(), PartnerBody>,
+    route: fn(String) -> Route<Post<PartnerBody>, Done>,
     done: &str,
 ) -> anyhow::Result<()> {
     let what = format!("{done} zone {zone} of {partner}");

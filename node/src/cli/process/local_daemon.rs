@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use anyhow::{Context as _, ensure};
 use client::{
     Client,
-    routes::{self, Route},
+    routes::{self, Post, Route},
 };
 use daemon::{api::schema::DaemonProcess, data_dir::DataDir};
 use ledger::{DirLock, LockError};
@@ -108,7 +108,7 @@ impl LocalDaemon {
         process.and_then(|process| Ok(kill_process(process, Signal::TERM)?)).context("cannot stop the daemon")
     }
 
-    async fn post(&self, path: Route) -> anyhow::Result<()> {
+    async fn post(&self, path: Route<Post, DaemonProcess>) -> anyhow::Result<()> {
         let response = async { timeout(RESPONSE_TIMEOUT, self.api.as_ref()?.post_empty(path)).await.ok() };
         response.await.context("it isn't responding: repeat this command")?.map(drop)
     }

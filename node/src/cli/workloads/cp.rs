@@ -32,7 +32,7 @@ pub(crate) async fn cp(global: &Global, CpArgs { from, to, replica }: CpArgs) ->
         (Some((name, path)), None) => download(global, name, &replica, &path, &to).await,
         (None, Some((name, path))) => {
             let client = global.client()?;
-            client::cp::upload(&client, replica.route(&client, name, routes::files).await?, &from, &path).await
+            client::cp::upload(&client, replica.route(&client, name, routes::write_files).await?, &from, &path).await
         }
         _ => Err(WrongUsage(
             "exactly one path must be in the form NAME:PATH; if a local path contains ':', put ./ in front of it"

@@ -102,7 +102,7 @@ async fn fetch_mounts(global: &Global, client: &Client, id: IntentId, timeout: S
 }
 
 async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, timeout: Duration) -> anyhow::Result<()> {
-    let call = routes::intent(id).with_optional("deleteData", deletes_data.then_some(true));
+    let call = routes::delete_intent(id).with_optional("deleteData", deletes_data.then_some(true));
     // The daemon responds once the deletion is on its disk, which may be full.
     let recorded = tokio::time::timeout(timeout, client.delete(call)).await;
     recorded.with_context(|| {

@@ -6,7 +6,7 @@ use client::{
     Client, PatientClient,
     intents::wait_until_stopped,
     read,
-    routes::{self, Route},
+    routes::{self, Post, Route},
 };
 use daemon::api::schema::{Condition, Intent, Machine, MoveBody, Pool, ServiceNames, Submitted, retention_notice};
 use kernel::{IntentId, Span};
@@ -79,7 +79,11 @@ pub(crate) struct MoveArgs {
 }
 
 impl Services {
-    async fn send(self, client: &Client, route: fn(String) -> Route<(), ServiceNames>) -> anyhow::Result<IntentId> {
+    async fn send(
+        self,
+        client: &Client,
+        route: fn(String) -> Route<Post<ServiceNames>, Submitted>,
+    ) -> anyhow::Result<IntentId> {
         let body = ServiceNames { services: [self.names, self.workload].concat() };
         let before: Intent = client.read(routes::intent(&self.id)).await?;
         let Submitted { id } = read(&client.post(route(self.id), &body).await?)?;

@@ -15,7 +15,7 @@ use client::{
     PatientClient,
     jobs::Selection,
     read,
-    routes::{self, Route},
+    routes::{self, Get, Route},
 };
 use daemon::api::schema::{ApiError, Intent, LogLine, LogStream, Logs};
 use serde_json::Value;
@@ -219,7 +219,7 @@ impl Source<'_> {
         log.lines.into_iter().find(|line| line.seq == seq)
     }
 
-    fn request(&self, from: u64, wait: Duration) -> Route<Logs> {
+    fn request(&self, from: u64, wait: Duration) -> Route<Get, Logs> {
         routes::logs(self.intent.id)
             .with_query("from", from)
             .with_query("waitMs", wait.as_millis())

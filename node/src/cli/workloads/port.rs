@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use clap::{Args, Subcommand};
 use client::{
     read,
-    routes::{self, Route},
+    routes::{self, Post, Route},
 };
 use daemon::api::schema::{IntentServices, PortBody, PublishedPort};
 use orchestrator::intent::label;
@@ -89,7 +89,7 @@ async fn list(global: &Global, id: &str, service: Option<&str>) -> anyhow::Resul
 
 async fn change(
     global: &Global,
-    route: Route<(), PortBody>,
+    route: Route<Post<PortBody>, PublishedPort>,
     args: PortArgs,
     address: Option<IpAddr>,
 ) -> anyhow::Result<()> {

@@ -22,12 +22,12 @@ pub(crate) struct ReplicaArgs {
 
 impl ReplicaArgs {
     /// Returns the route of a call for `NAME`, or for the replica that runs the task `NAME/TASK`.
-    pub(super) async fn route<'a>(
+    pub(super) async fn route<'a, M, R>(
         &self,
         client: &Client,
         name: &'a str,
-        call: fn(&'a str) -> Route,
-    ) -> anyhow::Result<Route> {
+        call: fn(&'a str) -> Route<M, R>,
+    ) -> anyhow::Result<Route<M, R>> {
         let (name, workload) = match name.split_once('/') {
             None => (name, self.workload.clone()),
             Some(_) if self.workload.is_some() => {

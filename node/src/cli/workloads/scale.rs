@@ -50,7 +50,7 @@ pub(crate) async fn scale(global: &Global, args: ScaleArgs) -> anyhow::Result<()
 
     let before: ScaleBody = client.read(routes::scale(id)).await?;
     let wanted = ScaleBody { replicas: by_workload(args.replicas, &before.replicas)? };
-    let after: ScaleBody = read(&client.post(routes::scale(id), &wanted).await?)?;
+    let after: ScaleBody = read(&client.post(routes::change_scale(id), &wanted).await?)?;
     if !global.json() {
         let services = services::of(&client, id).await;
         for (name, number) in &wanted.replicas {

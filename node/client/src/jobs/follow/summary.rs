@@ -78,7 +78,7 @@ impl<V: View> Follower<V> {
         } else if !stored.checkpoints.is_empty() && !self.supersedes_checkpoint().await? {
             &format!("its checkpoint may have more files, which `tombolo job fetch {name} --checkpoint` downloads")
         } else {
-            let deleted = self.client.now().delete(routes::intent(self.job.id)).await;
+            let deleted = self.client.now().delete(routes::delete_intent(self.job.id)).await;
             return deleted
                 .map(|_| true)
                 .with_context(|| format!("wrote the results of {name}, but cannot remove the job"));

@@ -77,7 +77,8 @@ async fn settled(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<String>
 
 async fn partners_in(client: &Client, id: &str) -> anyhow::Result<(Pool, Vec<Partner>)> {
     let pool = pool::find(client, id).await?;
-    let mut partners: Vec<Partner> = client.read(routes::partners()).await?;
+    let mut partners: Vec<Partner> =
+        client.read(routes::partners()).await?.into_iter().map(|listed| listed.partner).collect();
     partners.retain(|partner| pool.members.contains(&partner.name) || pool.founder.as_ref() == Some(&partner.name));
     Ok((pool, partners))
 }

@@ -73,7 +73,7 @@ impl AvailabilityArgs {
         if is_first || self.has_terms() {
             let notice = self.notice.clone().or_else(|| is_first.then(|| DEFAULT_NOTICE.to_string()));
             let body = LendingTermsBody { notice, hours: self.hours.clone() };
-            node.status.lending = response::read(&node.client()?.post(routes::loan_terms(), &body).await?)?;
+            node.status.lending = Some(response::read(&node.client()?.post(routes::loan_terms(), &body).await?)?);
         }
         if is_first && self.notice.is_none() && !node.can_be_supernode() {
             terminal::eprint_line(&format!(

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, path::Path};
 
 use anyhow::{Context as _, bail};
-use client::routes::{self, Route};
-use daemon::api::schema::{ApiError, Partner, Receipt, ReceiptSide, SignedHours, UsageSigned};
+use client::routes::{self, ApiPath};
+use daemon::api::schema::{ApiError, ListedPartner, Receipt, ReceiptSide, SignedHours, UsageSigned};
 use federation::receipt::exceeds;
 use kernel::{DomainKey, Time};
 use serde::Deserialize as _;
@@ -27,9 +27,9 @@ const NARROWINGS: &[Narrowing] =
     &[HideUsual("GPU-H", "0"), HideUsual("AMOUNT", "-"), Cut("PARTNER", 8), Cut("SIGNED (UTC)", 10)];
 
 /// Has the usage up to now signed, and prints the receipts at a path. `partner` is the one that the path selects.
-pub(super) async fn show(global: &Global, path: Route, partner: Option<&str>) -> anyhow::Result<()> {
+pub(super) async fn show(global: &Global, path: ApiPath, partner: Option<&str>) -> anyhow::Result<()> {
     let client = global.client()?;
-    let unsigned = match client.post_empty(routes::receipts()).await {
+    let unsigned = match client.post_empty(routes::sign_receipts()).await {
         Ok(response) => response::read::<UsageSigned>(&response)?.unsigned,
         // A token that may only read gets the receipts of the last hourly signing.
         Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 403) => Vec::new(),
@@ -51,9 +51,9 @@ pub(super) async fn show(global: &Global, path: Route, partner: Option<&str>) ->
             "there are no matching receipts: run `tombolo usage` to list all usage, signed or not",
         )?);
     }
-    let partners: Vec<Partner> = client.read(routes::partners()).await?;
+    let partners = client.read(routes::partners()).await?;
     let names: BTreeMap<DomainKey, String> =
-        partners.into_iter().map(|partner| (partner.key, partner.name.cell())).collect();
+        partners.into_iter().map(|ListedPartner { partner, .. }| (partner.key, partner.name.cell())).collect();
     print_table(&receipts, |side| names.get(&side.key).cloned().unwrap_or_else(|| identity(side)))
 }
 

@@ -44,7 +44,7 @@ async fn delete_applications(client: &Client) -> anyhow::Result<()> {
     };
     for intent in remaining().await? {
         // It may have gone with another one. If it hasn't, it is named below.
-        let _ = client.delete(routes::intent(intent.id).with_query("deleteData", "true")).await;
+        let _ = client.delete(routes::delete_intent(intent.id).with_query("deleteData", "true")).await;
     }
     let deleted = wait::until_true(async || Ok(remaining().await.map_or(true, |left| left.is_empty())));
     if timeout(DELETION_TIMEOUT, deleted).await.is_err() {
@@ -75,7 +75,8 @@ async fn clear_machine(client: &Client) -> anyhow::Result<()> {
 
 async fn end_partnerships(client: &Client) -> anyhow::Result<()> {
     let members: Vec<Member> = client.read(routes::members()).await?;
-    let partners: Vec<Partner> = client.read(routes::partners()).await?;
+    let partners: Vec<Partner> =
+        client.read(routes::partners()).await?.into_iter().map(|listed| listed.partner).collect();
     if partners.is_empty() || members.iter().any(|member| !member.is_self && !member.revoked) {
         return Ok(());
     }

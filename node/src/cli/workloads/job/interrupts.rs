@@ -8,7 +8,11 @@ use std::{
     },
 };
 
-use client::{Client, routes::Route};
+use client::{
+    Client,
+    routes::{Post, Route},
+};
+use daemon::api::schema::Submitted;
 use tokio::{signal::unix::SignalKind, task::JoinHandle};
 
 /// The effect of Ctrl-C.
@@ -31,7 +35,7 @@ pub(super) struct Signals {
 
 impl Signals {
     /// Starts to watch. A signal that stops the job calls `stop` at once.
-    pub(super) fn watch(interrupt: Interrupt, client: Client, stop: Route) -> anyhow::Result<Self> {
+    pub(super) fn watch(interrupt: Interrupt, client: Client, stop: Route<Post, Submitted>) -> anyhow::Result<Self> {
         let has_come = Arc::new(AtomicBool::new(false));
         if interrupt == Interrupt::Detaches {
             return Ok(Self { has_come, task: None });

@@ -238,7 +238,7 @@ async fn attach(global: &Global, id: IntentId, is_new: bool) -> anyhow::Result<(
     };
     match parting {
         Some(Parting::Detached) if is_new && !terminal.has_attached() => {
-            client.now().delete(path).await?;
+            client.now().delete(routes::delete_intent(id)).await?;
             note(&name, "cancelled");
             return Err(JobFailed(INTERRUPTED).into());
         }

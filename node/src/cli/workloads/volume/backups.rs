@@ -112,7 +112,7 @@ pub(super) async fn delete(global: &Global, DeleteArgs { application, backups }:
     }
     for number in backups {
         let state =
-            meter::waiting(&client, "freeing space", client.delete(routes::backup(application, number))).await?;
+            meter::waiting(&client, "freeing space", client.delete(routes::delete_backup(application, number))).await?;
         report(global, &state, &format!("deleted backup {number} of {application}"))?;
     }
     Ok(())
