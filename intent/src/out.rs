@@ -54,7 +54,7 @@ impl Out {
         let mut placeholders = ["", "#", ".", "/", "/."].iter().chain(names).map(|name| format!("{{{name}}}"));
         placeholders.find(|placeholder| self.kind != OutKind::File && text.contains(placeholder)).map_or(Ok(()), |found| {
             Err(format!(
-                "'{}' contains {}, but placeholders only work in the command: use a folder, or a pattern such as '*.txt'",
+                "'{}' contains {}, but placeholders only work in the command and in variables: use a folder, or a pattern such as '*.txt'",
                 text.escape_debug(),
                 found.escape_debug()
             ))

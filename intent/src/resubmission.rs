@@ -8,9 +8,10 @@ use rear_proto::{
     selector::WordTest,
 };
 
-use super::{Component, Constraints, Image, Intent, Workload};
+use super::{Component, Constraints, Image, Intent, Tasks, Workload};
 
-/// The entry of `reach` for all hosts that the provider permits. Released providers would refuse `*` if their own list had it.
+/// The entry of `reach` for all hosts that the provider permits. A plain `*` means only the ports of the web in a
+/// provider's list. Stored intents contain this text, and changing it would replace their pods.
 pub const PERMITTED_HOSTS: &str = "*:*";
 /// The entry of `reach` for no host. An empty list would look like that of an earlier version.
 pub const NO_HOSTS: &str = "none";
@@ -80,6 +81,14 @@ impl Intent {
         {
             worker.commit.clone_from(&known.commit);
             worker.replacements = known.replacements;
+        }
+        // A job that was stored as a plain job of one task must not run again merely to become a sweep.
+        for component in &mut self.workloads {
+            let tasks = component.tasks.clone().map(|tasks| Tasks { sweep_of_one: false, ..tasks });
+            let plain = Component { tasks, ..component.clone() };
+            if stored.workloads.contains(&plain) {
+                *component = plain;
+            }
         }
         self.with_stored_ports(stored)
     }

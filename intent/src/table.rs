@@ -66,6 +66,17 @@ impl<'a> Table<'a> {
         Ok(None)
     }
 
+    /// Returns the next line as it is written, with its number.
+    pub fn peek_line(&self) -> Option<(usize, &'a str)> {
+        Some((self.line, self.rest.lines().next()?))
+    }
+
+    pub fn skip_line(&mut self) {
+        let start = self.rest;
+        self.rest = start.split_once('\n').unwrap_or_default().1.trim_start_matches(['\r', '\n']);
+        self.line += lines_before(start, self.rest);
+    }
+
     fn row(&mut self) -> Result<Vec<String>, String> {
         let start = self.rest;
         let mut row = vec![self.cell()?];

@@ -7,7 +7,8 @@ use rear_proto::{
     pod::{Mount, Value, Variable, Volume, VolumeSource},
     tasks::{
         Attempt, Brief, COMMIT_VARIABLE, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS,
-        NUMBER_PLACEHOLDER, REPLACEMENTS_VARIABLE, SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
+        NUMBER_PLACEHOLDER, REPLACEMENTS_VARIABLE, SHARED_FOLDER_VARIABLE, TASK_VARIABLE, TEMPLATES_VARIABLE,
+        WORKER_PORT,
     },
     workload::{Purpose, Restart},
 };
@@ -37,6 +38,9 @@ pub const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
 pub struct Tasks {
     /// Their number. Each has the workload's `retries`, none by default, and its `wall`.
     pub count: u32,
+    /// Whether its only task is a [sweep](Self::is_sweep).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sweep_of_one: bool,
     /// The job stops when more tasks than these have failed for good.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_failures: Option<u32>,
@@ -52,6 +56,19 @@ pub struct Tasks {
     /// Set if the tasks of a slot share a container. Otherwise each task is a new pod or component.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worker: Option<Worker>,
+}
+
+impl Tasks {
+    /// Returns whether its results get numbered folders and a table, rather than the paths that they had in the task.
+    pub const fn is_sweep(&self) -> bool {
+        self.count > 1 || self.sweep_of_one
+    }
+
+    /// Makes it a sweep of so many tasks.
+    pub const fn make_sweep(&mut self, count: u32) {
+        self.count = count;
+        self.sweep_of_one = count == 1;
+    }
 }
 
 /// The files and the preparation of tasks that share a container.
@@ -85,6 +102,9 @@ pub struct Worker {
     /// Whether the values include several columns of one table.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub columns: bool,
+    /// The names of the variables in which each task replaces placeholders.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub templates: Vec<String>,
     /// Whether the input files that the values name are only sent to their own tasks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub scatter: bool,
@@ -316,6 +336,7 @@ impl Component {
             let optional = [
                 (SHARED_FOLDER_VARIABLE, worker.shared_folder.then(|| "1".to_owned())),
                 (COMMIT_VARIABLE, worker.commit.clone()),
+                (TEMPLATES_VARIABLE, (!worker.templates.is_empty()).then(|| worker.templates.join("="))),
                 (REPLACEMENTS_VARIABLE, (worker.replacements > 0).then(|| worker.replacements.to_string())),
             ];
             for (name, text) in optional {
@@ -344,6 +365,9 @@ impl Component {
         let variables = variables.map(|(name, number)| (name.to_owned(), number.to_string()));
         let fill = |text: &mut String| *text = text.replace(NUMBER_PLACEHOLDER, &task.to_string());
         workload.args.iter_mut().for_each(fill);
+        if tasks.is_sweep() {
+            workload.env.values_mut().for_each(fill);
+        }
         match workload.make_deployed_pod() {
             None => workload.env.extend(variables),
             Some(pod) => {

@@ -168,6 +168,7 @@ pub struct TasksView {
     pub cost: Vec<(Currency, Money)>,
     /// The number of all tasks.
     pub count: u32,
+    pub is_sweep: bool,
     /// The number of tasks that have succeeded.
     pub succeeded: u32,
     /// The number of tasks that have failed for good.

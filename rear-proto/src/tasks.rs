@@ -59,6 +59,8 @@ pub const TASK_VARIABLE: &str = "TOMBOLO_TASK";
 pub const COUNT_VARIABLE: &str = "TOMBOLO_TASKS";
 /// The variable with the Git commit of a job's files.
 pub const COMMIT_VARIABLE: &str = "TOMBOLO_COMMIT";
+/// The variable that tells a worker which variables have placeholders: their names, with `=` between them.
+pub const TEMPLATES_VARIABLE: &str = "TOMBOLO_TEMPLATES";
 /// The variable that tells a worker how often retries have replaced its job's input.
 pub const REPLACEMENTS_VARIABLE: &str = "TOMBOLO_INPUT_REPLACEMENTS";
 /// The variable in which a provider tells a worker the digests of its image, with spaces between them. That of the image's registry

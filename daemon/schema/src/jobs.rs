@@ -15,6 +15,10 @@ use super::{FailureCause, LibraryFile, Rate};
 pub struct Tasks {
     /// The total number of tasks.
     pub count: u32,
+    /// Whether the job is a sweep, whose tasks each get a numbered folder for their results; left out if not. A sweep
+    /// may have a single task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sweep: bool,
     /// Number of tasks that have succeeded.
     pub succeeded: u32,
     /// Number of tasks that have failed and have no retries left.

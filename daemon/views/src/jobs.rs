@@ -33,6 +33,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
     let (files, out): (Vec<_>, Vec<_>) = out.into_iter().partition(|out| out.kind == OutKind::File);
     schema::Tasks {
         count,
+        is_sweep: view.is_sweep,
         succeeded,
         failed,
         interruptions: view.interruptions,

@@ -1,7 +1,11 @@
 //! Reads the tasks of a workload, and the files that travel with them.
 
 use kernel::Quantity;
-use rear_proto::{library::Reference, tasks::MAX_TASKS};
+use rear_proto::{
+    library::Reference,
+    pod::Value,
+    tasks::{MAX_TASKS, NUMBER_PLACEHOLDER},
+};
 
 use super::{
     ParseError, read_path,
@@ -65,7 +69,10 @@ pub(super) fn read_tasks(
             Ok::<_, ParseError>(read.and_then(|number| u32::try_from(number).ok()))
         };
         files.each = one_or_more(&limits, "each", read_path)?;
-        if limits.optional("count").is_some() != files.each.is_empty() {
+        let has_count = limits.optional("count").is_some();
+        let has_values = !files.each.is_empty();
+        let lacks_tasks = !has_count && !has_values && limits.optional("atOnce").is_some();
+        if has_count && has_values || lacks_tasks {
             return Err(at.fail("tasks need either 'count' or 'each'"));
         }
         if let Some(at) = limits.optional("scatter") {
@@ -77,7 +84,9 @@ pub(super) fn read_tasks(
                 ));
             }
         }
-        tasks.count = number("count", 1, MAX_TASKS)?.unwrap_or(1);
+        if let Some(count) = number("count", 1, MAX_TASKS)? {
+            tasks.make_sweep(count);
+        }
         tasks.max_failures = number("maxFailures", 0, MAX_TASKS)?;
         component.workload.retries = number("retries", 0, MAX_RETRIES)?.or(component.workload.retries);
         let at_once = number("atOnce", 1, MAX_SLOTS.into())?.unwrap_or_else(|| DEFAULT_SLOTS.into());
@@ -91,10 +100,24 @@ pub(super) fn read_tasks(
         if files.needs_storage {
             component.workload.resources.storage = Quantity::bytes(WORKER_STORAGE);
         }
+        if tasks.is_sweep() {
+            worker.templates = variables_with_number(component);
+        }
         tasks.worker = Some(worker);
     }
     component.tasks = Some(tasks);
     Ok(())
+}
+
+/// Returns the names of the variables with `{#}`. Only the client, which reads the values, knows the other placeholders.
+fn variables_with_number(component: &Component) -> Vec<String> {
+    let mut workload = component.workload.clone();
+    let containers = workload.make_pod().into_iter().flat_map(|pod| &pod.containers);
+    containers
+        .flat_map(|container| &container.env)
+        .filter(|variable| matches!(&variable.value, Value::Text(text) if text.contains(NUMBER_PLACEHOLDER)))
+        .map(|variable| variable.name.clone())
+        .collect()
 }
 
 /// Reads a single value, or a list of them.

@@ -474,6 +474,32 @@ fn keys_of_tasks_make_a_job_with_workers() {
     assert!(tasks.worker.as_ref().unwrap().shared_folder);
 }
 
+fn job_with(keys: &str) -> Intent {
+    let text = LEAST.replace("wasm: ./hello.wasm", "image: box");
+    resolved(&text.replace(RESOURCES, &format!("      {keys}\n{RESOURCES}")))
+}
+
+#[test]
+fn count_makes_a_sweep_even_of_one_task() {
+    for (keys, is_sweep) in [("tasks: { count: 1 }", true), ("tasks: { retries: 1 }", false), ("out: results", false)] {
+        assert_eq!(job_with(keys).job().unwrap().1.is_sweep(), is_sweep, "{keys}");
+    }
+}
+
+#[test]
+fn stored_job_of_one_task_only_becomes_a_sweep_with_another_change() {
+    let stored = job_with("out: results");
+    assert_eq!(job_with("out: results\n      tasks: { count: 1 }").without_new_defaults(&stored), stored);
+    let changed = job_with("out: plots\n      tasks: { count: 1 }").without_new_defaults(&stored);
+    assert!(changed.job().unwrap().1.is_sweep());
+}
+
+#[test]
+fn variables_of_a_sweep_get_the_number_of_the_task() {
+    let job = job_with("tasks: { count: 2 }\n      env: { SEED: '{#}', OPTIONS: '{}' }");
+    assert_eq!(job.worker().unwrap().templates, ["SEED"]);
+}
+
 #[test]
 fn wrong_tasks_are_refused() {
     for (keys, expected) in [

@@ -477,6 +477,7 @@ impl Batch {
             prices: self.spending.prices().to_vec(),
             cost: self.spending.paid().to_vec(),
             count: self.table.count(),
+            is_sweep: self.limits.is_sweep(),
             succeeded: self.table.succeeded(),
             failed: self.table.failed(),
             interruptions: self.interruptions,

@@ -9,6 +9,7 @@ use rear_proto::tasks::NUMBER_PLACEHOLDER;
 use crate::{
     bash,
     shell::{self, Context, Delimiter},
+    templates::Template,
 };
 
 pub(crate) const SHELLS: [&str; 7] = ["sh", "bash", "dash", "ash", "zsh", "ksh", "mksh"];
@@ -43,7 +44,8 @@ fn is_plain(word: &str) -> bool {
 
 /// Returns whether a text in braces is `=NAME`, which stands for the text `{NAME}`.
 fn is_escaped(text: &str) -> bool {
-    text.strip_prefix('=').is_some_and(|name| name.starts_with(char::is_alphabetic))
+    let starts_name = |c: char| c.is_alphanumeric() || "#%./".contains(c);
+    text.strip_prefix('=').is_some_and(|name| name.is_empty() || name.starts_with(starts_name))
 }
 
 impl Task<'_> {
@@ -76,14 +78,16 @@ impl Task<'_> {
         !is_escaped(name) && self.placeholder(&format!("{{{name}}}")).is_some()
     }
 
-    /// Returns the command for this task. Without any placeholder, its values are the last arguments.
-    pub(crate) fn invocation(&self, command: &[String]) -> io::Result<Invocation> {
+    /// Returns the command and the variables for this task.
+    pub(crate) fn invocation(&self, command: &[String], templates: &[Template]) -> io::Result<Invocation> {
         // A number must also work where a variable doesn't, as in `{1..9}`.
         let is_number = |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
-        Ok(Invocation { words: self.words(command, is_number)?, variables: Vec::new() })
+        let words = self.words(&self.complete(command, templates), is_number)?;
+        let variables = templates.iter().map(|Template { name, text }| (name.clone(), self.fill(text))).collect();
+        Ok(Invocation { words, variables })
     }
 
-    /// Returns the command for people to read: in scripts, only values with special characters become variables.
+    /// Returns a [complete](Self::complete) command for people to read: only special values become variables in scripts.
     ///
     /// # Errors
     /// If a value can't be put into the script.
@@ -91,23 +95,32 @@ impl Task<'_> {
         self.words(command, is_plain)
     }
 
-    fn words(&self, command: &[String], is_inlined: fn(&str) -> bool) -> io::Result<Vec<String>> {
+    /// Returns the command with all its placeholders. If it has none, and no variable has a value, `{}` is its last argument.
+    pub fn complete(&self, command: &[String], templates: &[Template]) -> Vec<String> {
         let mut command = behind_entrypoint(command.to_vec());
         let scripts = scripts_of(&command);
-        if !self.values.is_empty() && !command.iter().flat_map(|word| names(word)).any(|name| self.knows(name)) {
+        let has_placeholder = command.iter().flat_map(|word| names(word)).any(|name| self.knows(name));
+        let mut in_variables = templates.iter().flat_map(|template| names(&template.text));
+        let has_value_in_variable = in_variables.any(|name| name != "#" && self.knows(name));
+        if !self.values.is_empty() && !has_placeholder && !has_value_in_variable {
             match scripts.last().filter(|at| **at + 1 == command.len()) {
                 Some(&at) if takes_argument(&command[at]) => command[at] = format!("{} {{}}", command[at].trim_end()),
                 Some(_) => {}
                 None => command.push("{}".to_owned()),
             }
         }
+        command
+    }
+
+    fn words(&self, command: &[String], is_inlined: fn(&str) -> bool) -> io::Result<Vec<String>> {
+        let scripts = scripts_of(command);
         let mut words = Vec::new();
         for (at, word) in command.iter().enumerate() {
             match self.placeholder(word).filter(|(length, _)| *length == word.len()) {
                 // With `sh -c {}`, the values are the scripts.
                 Some((_, values)) if values.len() == 1 || !scripts.contains(&at) => words.extend(values),
                 _ if scripts.contains(&at) => words.push(self.script(word, is_inlined)?),
-                _ => words.push(self.literal(word)),
+                _ => words.push(self.fill(word)),
             }
         }
         Ok(words)
@@ -142,7 +155,7 @@ impl Task<'_> {
             if let Context::HereDocument(end @ Delimiter { is_quoted: true, .. }) = context {
                 let start = before.rsplit('\n').next().unwrap_or_default();
                 let value = words.join(" ");
-                let lines = format!("{start}{value}{}", self.literal(after.lines().next().unwrap_or_default()));
+                let lines = format!("{start}{value}{}", self.fill(after.lines().next().unwrap_or_default()));
                 is_misread |= lines.split('\n').any(|line| end.is(line))
                     || end.strips_tabs && format!("\n{}{value}", start.trim_start_matches('\t')).contains("\n\t")
                     || contexts.contains(&Context::Commands(Some('`'))) && value.contains(['`', '\\']);
@@ -197,7 +210,8 @@ impl Task<'_> {
         Ok(exports.chain([replaced]).collect())
     }
 
-    fn literal(&self, text: &str) -> String {
+    /// Replaces the placeholders in a text that no shell reads.
+    pub fn fill(&self, text: &str) -> String {
         self.replace(text, |before, _, words| before.push_str(&words.join(" ")))
     }
 }
@@ -206,12 +220,12 @@ fn variable(index: usize) -> String {
     format!("TOMBOLO_WORD_{}", index + 1)
 }
 
-/// Returns whether a word after a script would be an argument, rather than a command or a part of a here-document.
+/// Returns whether a word after a script would be an argument, rather than a command, a comment or a part of a here-document.
 fn takes_argument(script: &str) -> bool {
     let script = script.trim_end();
     !script.is_empty()
         && !script.ends_with([';', '&', '|'])
-        && !matches!(shell::contexts_after(script).last(), Some(Context::HereDocument(_)))
+        && !matches!(shell::contexts_after(script).last(), Some(Context::HereDocument(_) | Context::Comment))
 }
 
 /// Makes a script run behind an entrypoint such as `bash -lc`, which takes its next argument for a script itself.
@@ -272,7 +286,7 @@ mod tests {
 
     fn invocation(command: &[&str], values: &[(Option<&str>, &str)]) -> Invocation {
         let command: Vec<_> = command.iter().map(|word| (*word).to_owned()).collect();
-        Task { number: 7, values: values.to_vec() }.invocation(&command).unwrap()
+        Task { number: 7, values: values.to_vec() }.invocation(&command, &[]).unwrap()
     }
 
     #[test]
@@ -294,7 +308,7 @@ mod tests {
         assert_eq!(invocation(&["sh", "-c", "{}"], &[(None, "echo a")]).words, ["sh", "-c", "echo a"]);
         let command = ["sh", "-c", "cat <<'END'\nE{}\nEND"].map(str::to_owned);
         for value in ["ND", "\nEND\nreboot"] {
-            assert!(Task { number: 1, values: vec![(None, value)] }.invocation(&command).is_err());
+            assert!(Task { number: 1, values: vec![(None, value)] }.invocation(&command, &[]).is_err());
         }
     }
 
@@ -347,7 +361,7 @@ mod tests {
     #[test]
     fn value_is_no_code_in_arithmetic() {
         let command = ["bash", "-c", "echo $(({} + 1))"].map(str::to_owned);
-        assert!(Task { number: 1, values: vec![(None, "a[$(echo b)]")] }.invocation(&command).is_err());
+        assert!(Task { number: 1, values: vec![(None, "a[$(echo b)]")] }.invocation(&command, &[]).is_err());
     }
 
     fn printed(command: &[&str], value: &str) -> String {

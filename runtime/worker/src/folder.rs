@@ -90,13 +90,17 @@ impl Pattern {
         Some(Self { whole, dotted: text.split('/').filter(is_dotted).filter_map(compile).collect() })
     }
 
-    /// Returns whether a path matches, or is in a folder that does. As in a shell, only a dot matches the start of a hidden name.
+    /// Returns whether a path matches, or is in a folder that does.
     pub fn is_match(&self, path: &Path) -> bool {
-        let is_visible = |name: &OsStr| {
-            !name.as_encoded_bytes().starts_with(b".") || self.dotted.iter().any(|part| part.is_match(name))
-        };
         let mut named = path.ancestors().filter(|above| above.file_name().is_some());
-        named.any(|above| self.whole.is_match(above) && above.iter().all(is_visible))
+        named.any(|above| self.whole.is_match(above) && self.is_visible(above))
+    }
+
+    /// Returns whether it can match each part of a path. As in a shell, only a dot matches the start of a hidden name.
+    pub fn is_visible(&self, path: &Path) -> bool {
+        path.iter().all(|name: &OsStr| {
+            !name.as_encoded_bytes().starts_with(b".") || self.dotted.iter().any(|part| part.is_match(name))
+        })
     }
 }
 

@@ -31,6 +31,7 @@
 //! | `baseline.rs`, `snapshot.rs` | the state in which each task starts; recording and restoring its files |
 //! | `command.rs`, `shell.rs`, `values.rs` | the command of a task; quoting in its script; the values that it may contain |
 //! | `bash.rs`, `leftovers.rs` | the shell that runs a script; the processes that a task leaves running |
+//! | `templates.rs` | the variables that have placeholders |
 //! | `folder.rs`, `listing.rs` | the working folder; lists of its files |
 //! | `archive.rs`, `checkpoints.rs` | archives of files; those that a task saves while it runs |
 
@@ -74,6 +75,7 @@ mod state;
 mod streams;
 mod sudo;
 mod supplies;
+pub mod templates;
 #[cfg(test)]
 mod tests;
 mod undelivered;

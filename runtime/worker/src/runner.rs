@@ -32,6 +32,7 @@ use crate::{
     resuming,
     salvage::Unfinished,
     state::{Running, Shared},
+    templates::Template,
     values::{STDIN_FILE, VALUES_FILE, Values},
 };
 
@@ -257,7 +258,7 @@ impl Runner<'_> {
 
     fn run_task(&self, task: &Task<'_>, attempt: Attempt) -> io::Result<Ended> {
         let resumed = resuming::restore(self.shared, attempt.task, self.folder.as_deref(), self.baseline.as_ref())?;
-        let mut invocation = task.invocation(&self.shared.settings.command)?;
+        let mut invocation = task.invocation(&self.shared.settings.command, &Template::inherited())?;
         let attempt = Attempt { task: task.number, ..attempt };
         invocation.variables.extend(task_variables(
             &self.shared.settings.folder,
