@@ -57,7 +57,7 @@ pub(crate) struct RunArgs {
     /// as a table, with one task per row
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
     each: Vec<String>,
-    /// The number of tasks to run
+    /// Run a sweep of this many tasks, which {#} tells apart
     #[arg(long, value_name = "NUMBER", conflicts_with = "each", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TASKS)))]
     tasks: Option<u32>,
     /// CPU cores for each task
