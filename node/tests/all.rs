@@ -5,6 +5,7 @@ mod api_intents;
 mod archive;
 mod bad_input;
 mod borders;
+mod client_alone;
 mod compiling;
 mod compose;
 mod compose_pods;
