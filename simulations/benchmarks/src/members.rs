@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use daemon::{api::schema::Invited, clock::wall as now, net::ask_once};
+use daemon::{api::schema::Invited, net::ask_once};
 use federation::genesis;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Span;
@@ -19,6 +19,7 @@ use rear_proto::{
     wire::codec,
 };
 use serde_json::{Value, json};
+use system::clock::wall as now;
 use tombolo::sandbox::{Node, Sandbox};
 use transport::{Event, Handle};
 

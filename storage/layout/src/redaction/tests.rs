@@ -1,3 +1,4 @@
+//! Secrets are hidden in records, and restored for a repetition.
 #![allow(clippy::unwrap_used)]
 
 use serde_json::json;
