@@ -88,3 +88,10 @@ fn wrong_shapes_and_digests_move_aside_and_the_rest_stays() {
     let exists = |name: &str| data.path().join(name).exists();
     assert_eq!([&whole, &cut, "bundles", "api.port", "results/job"].map(exists), [true, false, false, false, true]);
 }
+
+#[test]
+fn the_inventory_lists_the_files_that_the_ledger_names() {
+    for name in [ledger::store::TABLES, ledger::LEDGER_COPY] {
+        assert!(ENTRIES.iter().any(|entry| entry.name == name), "{name}");
+    }
+}
