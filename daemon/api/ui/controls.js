@@ -47,7 +47,7 @@ const StartServices = ({ intent }) => html`
 
 const Download = ({ intent }) => html`
   <${Act} label="Download results" isForUsers title=${`Download the results of ${intent.name}`} verb="Download"
-    text=${`The archive has the files that the command writes${intent.tasks.count > 1 ? ", with a table of the tasks" : ", without the task's output"}. This node keeps the results after the download. For several gigabytes, use the command instead.`}
+    text=${`The archive has the files that the command writes${intent.tasks.isSweep ? ", with a table of the tasks" : ", without the task's output"}. This node keeps the results after the download. For several gigabytes, use the command instead.`}
     command=${() => `tombolo job fetch ${intent.id}`}
     run=${() => download(`/v1/intents/${intent.id}/download`, `${intent.name}.tar`)} />`;
 

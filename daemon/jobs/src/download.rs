@@ -47,6 +47,7 @@ pub struct Download {
     /// The folder in the archive that has all files, if any.
     pub top: PathBuf,
     pub count: u32,
+    pub is_sweep: bool,
     pub outs: Vec<Out>,
     pub is_shell: bool,
     pub has_ended: bool,
@@ -105,7 +106,7 @@ impl Download {
                 *shared = Vec::from_iter(shared.split('/').filter(|part| !matches!(*part, "" | "." | ".."))).join("/");
             }
         }
-        let mut destinations = Destinations::new(outs, self.count > 1);
+        let mut destinations = Destinations::new(outs, self.is_sweep);
         destinations.base.clone_from(&self.top);
         destinations
     }
@@ -132,11 +133,11 @@ impl Download {
     fn add_result(&self, tree: &mut Tree<'_>, to: &Destinations, folder: &Folder, entry: &Entry) -> anyhow::Result<()> {
         let end = entry.outcome.end;
         let task = end.attempt.task;
-        tree.suffix = if self.count > 1 { format!(".{}-{task}", self.name) } else { format!(".{}", self.name) };
+        tree.suffix = if self.is_sweep { format!(".{}-{task}", self.name) } else { format!(".{}", self.name) };
 
         // In a shared folder, a file's name depends on whether an earlier task has written the same contents.
         let mut digests = Vec::new();
-        if self.count > 1 && to.outs().any(|out| out.shared.is_some()) {
+        if self.is_sweep && to.outs().any(|out| out.shared.is_some()) {
             read_result(folder, entry, |member| {
                 digests.push(Digest::of_content(member.content)?);
                 Ok(())

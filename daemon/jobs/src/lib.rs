@@ -317,7 +317,7 @@ impl Jobs {
     pub async fn describe(&self, job: IntentId) -> io::Result<Option<Download>> {
         let record = self.record_of(job).await?;
         let read = move |managers: &Managers, now: Time| {
-            let TasksView { count, out, is_shell, has_ended, .. } = managers.orchestrator.tasks(&job)?;
+            let TasksView { count, is_sweep, out, is_shell, has_ended, .. } = managers.orchestrator.tasks(&job)?;
             let name = managers.orchestrator.name(&job)?.to_owned();
             let mut providers = managers.federation.own_domain().names();
             for partner in managers.federation.partners(now) {
@@ -329,6 +329,7 @@ impl Jobs {
                 top: PathBuf::from(&name),
                 name,
                 count,
+                is_sweep,
                 outs: out,
                 is_shell,
                 has_ended,

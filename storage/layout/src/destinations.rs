@@ -20,7 +20,7 @@ pub const TABLE: &str = "tasks.tsv";
 /// The places for the results of one job.
 pub struct Destinations {
     outs: Vec<(Out, Option<Pattern>)>,
-    has_many: bool,
+    pub is_sweep: bool,
     /// The folder that all paths start from; empty for the current one.
     pub base: PathBuf,
     /// Whether the job is a shell, whose `.:DIR` is the folder that was sent. The user has edited those files on purpose.
@@ -47,29 +47,29 @@ fn below<'a>(out: &Out, glob: Option<&Pattern>, path: &'a Path) -> Option<&'a Pa
 
 impl Destinations {
     /// Without `outs`, all new files come back.
-    pub fn new(mut outs: Vec<Out>, has_many: bool) -> Self {
+    pub fn new(mut outs: Vec<Out>, is_sweep: bool) -> Self {
         if outs.is_empty() {
             outs.push(Out { path: ".".to_owned(), shared: None, kind: OutKind::Any });
         }
         let glob = |out: &Out| Pattern::new(&out.path).filter(|_| is_pattern(out));
         let outs = outs.into_iter().map(|out| (out.clone(), glob(&out))).collect();
-        Self { outs, has_many, base: PathBuf::new(), is_shell: false }
+        Self { outs, is_sweep, base: PathBuf::new(), is_shell: false }
     }
 
-    /// Returns the folder with an output's task folders, in a job with many tasks.
+    /// Returns the folder with an output's task folders, in a sweep.
     pub fn folder_of(&self, out: &Out) -> PathBuf {
         self.base.join(out.shared.as_deref().unwrap_or(if is_folder(out) { &out.path } else { RESULTS }))
     }
 
-    /// Returns the folder with the table of a job with many tasks.
+    /// Returns the folder with the table of a sweep.
     pub fn main(&self) -> Option<PathBuf> {
-        self.outs.first().filter(|_| self.has_many).map(|(out, _)| self.folder_of(out))
+        self.outs.first().filter(|_| self.is_sweep).map(|(out, _)| self.folder_of(out))
     }
 
-    /// Returns the folders of a job with many tasks, and whether each successful task has a numbered folder in them.
+    /// Returns the folders of a sweep, and whether each successful task has a numbered folder in them.
     pub fn roots(&self) -> BTreeMap<PathBuf, bool> {
         let mut roots = BTreeMap::new();
-        for (out, _) in self.outs.iter().filter(|_| self.has_many) {
+        for (out, _) in self.outs.iter().filter(|_| self.is_sweep) {
             *roots.entry(self.folder_of(out)).or_default() |= out.shared.is_none();
         }
         roots
@@ -77,7 +77,7 @@ impl Destinations {
 
     /// Returns the folder of a task, below that of the output.
     fn own(&self, out: &Out, task: u32, has_failed: bool) -> Option<PathBuf> {
-        let has_own = self.has_many && (has_failed || out.shared.is_none());
+        let has_own = self.is_sweep && (has_failed || out.shared.is_none());
         has_own.then(|| Path::new(if has_failed { FAILED } else { "" }).join(task.to_string()))
     }
 
@@ -99,7 +99,7 @@ impl Destinations {
     pub fn merged(&self) -> BTreeSet<PathBuf> {
         let named = self
             .outs()
-            .filter_map(|out| out.shared.as_ref().or((!self.has_many && !is_pattern(out)).then_some(&out.path)));
+            .filter_map(|out| out.shared.as_ref().or((!self.is_sweep && !is_pattern(out)).then_some(&out.path)));
         named.filter(|path| Path::new(path).file_name().is_some()).map(|path| self.base.join(path)).collect()
     }
 
@@ -125,7 +125,7 @@ impl Destinations {
 
     /// Returns the place of something that the task has deleted; `None` unless results go to the paths that they had.
     pub fn of_deleted(&self, path: &Path, is_dir: bool) -> Option<Place> {
-        let path = &archive::inside(path).filter(|_| !self.has_many)?;
+        let path = &archive::inside(path).filter(|_| !self.is_sweep)?;
         let mut in_place = self.outs.iter().filter(|(out, _)| out.shared.is_none() || self.is_shell && out.path == ".");
         in_place.find_map(|(out, glob)| self.of_part(out, glob.as_ref(), None, path, is_dir))
     }
@@ -191,9 +191,9 @@ mod tests {
 
     use super::*;
 
-    fn place(out: &str, has_many: bool, has_failed: bool, path: &str) -> Option<String> {
+    fn place(out: &str, is_sweep: bool, has_failed: bool, path: &str) -> Option<String> {
         let found =
-            Destinations::new(vec![out.parse().unwrap()], has_many).of_file(17, has_failed, Path::new(path), false)?;
+            Destinations::new(vec![out.parse().unwrap()], is_sweep).of_file(17, has_failed, Path::new(path), false)?;
         Some(found.path().display().to_string())
     }
 

@@ -34,6 +34,7 @@ fn sweep(out: &str) -> Download {
         name: "job".to_owned(),
         top: "job".into(),
         count: 3,
+        is_sweep: true,
         outs: vec![out.parse().unwrap()],
         is_shell: false,
         has_ended: true,
@@ -103,7 +104,7 @@ fn shared_folder_is_inside_and_has_each_version_once_with_its_journal() {
 
 #[test]
 fn shell_has_its_files_at_the_top() {
-    let shell = Download { count: 1, is_shell: true, ..sweep(".:/home/ana/project") };
+    let shell = Download { count: 1, is_sweep: false, is_shell: true, ..sweep(".:/home/ana/project") };
     assert_eq!(members(&shell, &[result(1, &["a=1"])]).unwrap(), ["job/a=1"]);
 }
 

@@ -127,7 +127,7 @@ impl EarlierJobs {
     fn check_sweeps(&self) -> Result<(), CannotWait> {
         let mut writers = BTreeMap::new();
         for job in self.all.iter().filter(|job| self.named.contains(&job.id)) {
-            let Some(tasks) = job.tasks.as_ref().filter(|tasks| tasks.count > 1) else { continue };
+            let Some(tasks) = job.tasks.as_ref().filter(|tasks| tasks.is_sweep) else { continue };
             for (folder, _) in destinations(tasks).roots().into_iter().filter(|(_, has_numbered)| *has_numbered) {
                 if let Some(other) = writers.insert(folder.clone(), job).filter(|other| other.id != job.id) {
                     return Err(CannotWait::SameFolder(full_name(other), full_name(job), folder.display().to_string()));
@@ -158,7 +158,7 @@ fn named_results(tasks: &Tasks) -> Vec<PathBuf> {
 }
 
 fn destinations(tasks: &Tasks) -> Destinations {
-    Destinations::new(outs(tasks), tasks.count > 1)
+    Destinations::new(outs(tasks), tasks.is_sweep)
 }
 
 pub(super) fn outs(tasks: &Tasks) -> Vec<Out> {

@@ -169,7 +169,7 @@ impl<V: View> Follower<V> {
         let outs = super::after::outs(tasks);
         // Without `out`, only `fetch` writes files.
         let writes = plan.writes && (!outs.is_empty() || !plan.waits);
-        let mut destinations = Destinations::new(outs, tasks.count > 1);
+        let mut destinations = Destinations::new(outs, tasks.is_sweep);
         destinations.is_shell = tasks.is_shell;
         if writes && !plan.waits {
             destinations.leave_home(&std::env::current_dir()?);
@@ -361,15 +361,16 @@ impl<V: View> Follower<V> {
         }
         let prints = prints && !self.view.takes_results();
         let is_only = self.tasks().count == 1;
+        let is_sweep = self.tasks().is_sweep;
         // Another attempt may follow a failed one. Its errors can't wait for that, but its standard output and the files of a
-        // single task do: they go to the user's own folders.
+        // plain job do: they go to the user's own folders.
         let is_held = self.single.is_none() && (has_failed || self.plan.keep_order);
         // An interruption is no failure, so all of it waits. The files of earlier runs must not stand in for a lost result.
         let is_failure = has_failed && !result.interrupted;
         let writes = self.plan.writes && !(has_failed && self.missing.binary_search(&result.task).is_ok());
         let now = Uses {
             streams: [prints && !is_held, prints && (!is_held || is_failure)],
-            files: writes && (!has_failed || is_failure && !is_only),
+            files: writes && (!has_failed || is_failure && is_sweep),
         };
         let later = Uses { streams: now.streams.map(|now| prints && !now), files: writes && !now.files };
         self.read(&result, now).await?;
@@ -402,7 +403,7 @@ impl<V: View> Follower<V> {
         }
         let was_interrupted = self.held.get(&result.task).is_some_and(|(earlier, _)| earlier.interrupted);
         let may_lack_output = was_interrupted && !has_failed && !result.whole_output && self.single.is_none();
-        if may_lack_output && (prints || is_new && writes && !is_only) {
+        if may_lack_output && (prints || is_new && writes && is_sweep) {
             self.note_partial_output();
         }
         self.succeeded.extend((!has_failed).then_some(result.task));

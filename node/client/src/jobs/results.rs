@@ -97,11 +97,11 @@ impl Writer {
     pub(super) fn finish(&mut self, result: &TaskResult) -> anyhow::Result<()> {
         // A shell that has moved still has the files from its first start.
         let is_repeated = result.attempt > 1 || self.table.was_repeated(result);
-        if self.count == 1 && is_repeated && !self.destinations.is_shell {
+        if !self.destinations.is_sweep && is_repeated && !self.destinations.is_shell {
             // Like a local run, it takes the names of the files from before its own start.
             self.delivery.rules.began = self.delivery.rules.began.max(result.started_at);
         }
-        if self.count > 1 {
+        if self.destinations.is_sweep {
             self.delivery.suffix = format!(".{}-{}", self.job, result.task);
         }
         let failed = Path::new(FAILED).join(result.task.to_string());
@@ -124,7 +124,7 @@ impl Writer {
         move_to_earlier(root, &[name.to_owned()]).map(|aside| self.remarks.aside.extend(aside))
     }
 
-    /// Writes the table and the record of a job with many tasks.
+    /// Writes the table and the record of a sweep.
     pub(super) fn write_table(&mut self) -> anyhow::Result<()> {
         self.abandon();
         let Some(folder) =

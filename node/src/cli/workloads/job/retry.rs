@@ -64,7 +64,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let id = job.id.to_string();
     let client = Keeper::of(job.lab.clone()).client(&client);
     let tasks = job.tasks.with_context(|| format!("{name} has no tasks to retry"))?;
-    let out: Vec<_> = tasks.out.iter().filter(|_| tasks.count > 1).filter_map(|out| out.parse().ok()).collect();
+    let out: Vec<_> = tasks.out.iter().filter(|_| tasks.is_sweep).filter_map(|out| out.parse().ok()).collect();
     let mut listing = args.sources.parsed().list(Path::new(""), &out, &Console)?;
     ensure!(
         listing.is_none() || tasks.ended,
