@@ -158,6 +158,9 @@ fn convert_objects(
     let mut templates: Vec<_> = objects.iter().filter_map(|object| workloads::read(object, &namespace)).collect();
     jobs::choose_tasks(&mut templates);
     if templates.is_empty() && !report.has_errors() {
+        report.refuse_suspended();
+    }
+    if templates.is_empty() && !report.has_errors() {
         whole.refuse("there is nothing to run: add a Deployment, StatefulSet, Job or Pod with replicas");
     }
     let count: usize = templates.iter().map(|template| template.instances.len()).sum();

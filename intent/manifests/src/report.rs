@@ -48,6 +48,8 @@ impl std::error::Error for InvalidManifests {}
 pub struct Report {
     notes: RefCell<Vec<Entry>>,
     errors: RefCell<Vec<Entry>>,
+    /// The notes on suspended workloads, which are errors if there is no other workload.
+    suspended: RefCell<Vec<Entry>>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -149,6 +151,12 @@ impl At {
         add(&mut self.report.notes.borrow_mut(), entry);
     }
 
+    /// Adds the note that a workload is suspended.
+    pub(crate) fn suspend(&self, text: &str) {
+        self.note(text);
+        add(&mut self.report.suspended.borrow_mut(), self.entry(text.to_owned()));
+    }
+
     /// Reports an error in a field if `wrong`.
     pub(crate) fn refuse_if(&self, wrong: bool, field: &str, text: &str) {
         if wrong {
@@ -178,6 +186,11 @@ impl Report {
     /// Adds a note.
     pub fn note(&self, note: Note) {
         add(&mut self.notes.borrow_mut(), note.into());
+    }
+
+    /// Reports each suspended workload as an error.
+    pub(crate) fn refuse_suspended(&self) {
+        self.errors.borrow_mut().extend(self.suspended.take());
     }
 
     /// Returns whether there are errors.

@@ -336,7 +336,7 @@ fn job(name: &str, at: &At, spec: JobSpec) -> Option<Parts> {
         ttl_seconds_after_finished: _,
     } = spec;
     if suspend == Some(true) {
-        at.field("spec.suspend").note("left out: it is suspended");
+        at.field("spec.suspend").suspend("left out, because it is suspended: to run it, remove 'suspend: true'");
         return None;
     }
     let text = "not supported: remove it, so that the job succeeds when all its pods have";

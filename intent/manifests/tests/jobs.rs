@@ -133,3 +133,11 @@ fn job_with_a_port_is_still_a_job() {
     let application = converted(&job("", "", "ports: [{ containerPort: 6006 }]"));
     assert_eq!(application.intent.policy("sum").kind, intent::Kind::Job);
 }
+
+#[test]
+fn suspended_job_is_named_whether_or_not_anything_else_runs() {
+    let suspended = job("suspend: true", "", "");
+    assert!(refused(&suspended).contains("Job sum: spec.suspend"));
+    let other = job("", "", "").replace("sum", "other");
+    assert!(notes(&converted(&documents(&[&suspended, &other]))).contains("Job sum: spec.suspend"));
+}
