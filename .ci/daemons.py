@@ -13,6 +13,8 @@ import tomllib
 import urllib.request
 
 IMAGE = "tombolo/busybox:1"
+# The image stands in for one in a registry, so borrowers must not find it in the providers' engine.
+os.environ["TOMBOLO_DOCKER"] = "false"
 # Seconds that a command or a recovery may take on a busy machine.
 PATIENCE = 80
 

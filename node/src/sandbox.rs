@@ -33,6 +33,7 @@ pub use process::{Node, Output};
 pub struct Sandbox {
     exe: PathBuf,
     root: tempfile::TempDir,
+    variables: Vec<(String, String)>,
 }
 
 impl Sandbox {
@@ -42,7 +43,14 @@ impl Sandbox {
     /// If the directory can't be created.
     pub fn new(exe: impl Into<PathBuf>) -> io::Result<Self> {
         let root = tempfile::Builder::new().prefix("tombolo-").tempdir()?;
-        Ok(Self { exe: exe.into(), root })
+        Ok(Self { exe: exe.into(), root, variables: Vec::new() })
+    }
+
+    /// Gives a variable to the daemons and the commands of all nodes.
+    #[must_use]
+    pub fn with_variable(mut self, name: &str, value: &str) -> Self {
+        self.variables.push((name.to_owned(), value.to_owned()));
+        self
     }
 
     /// Returns the directory with the data of all nodes.
@@ -57,7 +65,8 @@ impl Sandbox {
 
     /// Returns a node with this name, without creating its data directory.
     pub fn node(&self, name: &str) -> Node {
-        Node::new(self.exe.clone(), self.path().join(name), self.path().join(format!("{name}.log")))
+        let log = self.path().join(format!("{name}.log"));
+        Node::new(self.exe.clone(), self.variables.clone(), self.path().join(name), log)
     }
 
     /// Creates and starts the first node of a domain. It offers only the offers in `settings`.

@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::{
     containers::{IMAGE, SETTINGS, container_offer, create_image, docker, import, leftovers},
+    jobs::{Lab, finish},
     support::{self, FAST, ask_until, borders::TwoDomains, refused, rows, text},
 };
 
@@ -93,4 +94,18 @@ async fn image_still_runs_if_another_import_takes_its_tag_before_the_submission(
     let id = text(&node.get("/v1/status").await.unwrap()[0], "id").to_owned();
     ask_until(|| async { leftovers(&id).is_empty().then_some(()) }).await;
     docker(&["rmi", &format!("library.internal/imported/namesake:{}", digests[0])]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn build_with_a_slash_in_its_name_is_uploaded_unless_the_user_forbids_that() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let name = "tombolo-lab/model:1";
+    import(name, "new");
+    for (option, is_uploaded) in [("", true), ("--no-local-images", false)] {
+        let job = format!("job run --rm --memory 128Mi --disk 64Mi {option} --image {name} cat /www/index.html");
+        let output = finish(lab.program(&Vec::from_iter(job.split_whitespace()))).await;
+        assert_eq!(output.stdout, "new", "{output:?}");
+        assert_eq!(output.stderr.contains(NOTE), is_uploaded, "{output:?}");
+    }
+    docker(&["rmi", name]);
 }

@@ -56,22 +56,21 @@ impl Manager {
     }
 
     /// Returns the route for an update, given the `fresh` route that a new intent would get. The current route usually
-    /// stays, so that providers that come and go don't change a running application.
+    /// stays, so that providers that come and go don't change a running application. But a provider's image of the same
+    /// name doesn't stand in for the user's.
     pub fn updated_route(&self, id: &IntentId, update: &Intent, image: &str, fresh: Route, now: Time) -> Route {
         let Some(state) = self.known_intent(id) else { return fresh };
         let live = state.intent();
         let Some(current) = route_of(live, image) else { return fresh };
 
         // An image in this node's engine is of no use to the replicas that a larger application places elsewhere.
-        let is_in_engine = current == Route::OwnEngine
-            || live.users_of_image(|name| name == image).any(|workload| workload.images.is_some());
-        let may_outgrow = is_in_engine && !sizes(live).eq(sizes(update));
-        // If the intent has never been placed, the missing image may be the reason.
+        let may_outgrow = current == Route::OwnEngine && !sizes(live).eq(sizes(update));
+        // If the intent has never been placed, its route may be the reason.
         let is_unplaced = state.placer.queue.remaining_wait(&state.set, now).is_some();
 
         match fresh {
+            _ if current == Route::Name => fresh,
             Route::Library if is_unplaced || may_outgrow || live.place != update.place => fresh,
-            Route::OwnEngine if is_unplaced && current == Route::Name => fresh,
             Route::Library | Route::OwnEngine | Route::Name => current,
         }
     }
@@ -122,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_that_cannot_be_pushed_may_mean_a_local_image() {
+    fn names_tell_the_kind_of_source() {
         for name in ["app", "app:1.tar", "localhost/app:1"] {
             assert_eq!(Source::of(name), Source::Short(name));
         }

@@ -14,13 +14,14 @@ mod oci;
 mod watched;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context as _, bail, ensure};
 use compose::Build;
 use daemon_schema::{LocalImages, LocalImagesBody};
+use futures::future::join_all;
 use kernel::Digest;
 use orchestrator::{
     intent::Intent,
@@ -61,11 +62,11 @@ enum Local {
     Archive(PathBuf),
     /// An image that the user has explicitly taken from the engine.
     Requested(engine::Image),
-    /// An image with a short name, which the engine hasn't pulled.
+    /// An image that the engine has, but hasn't pulled.
     Present(engine::Image),
     /// The result of the build with this image name.
     Built(String),
-    /// A short name without such an image.
+    /// A name that no engine has now.
     Missing,
 }
 
@@ -86,6 +87,7 @@ impl Plan {
         reporter: &dyn Reporter,
     ) -> anyhow::Result<Self> {
         let mut images = BTreeMap::new();
+        let mut ambiguous = BTreeSet::new();
         for (name, is_always_pulled) in intent.clone().image_names_mut() {
             let build = builds.iter().find(|build| library_name(&build.image) == library_name(name));
             let local = match (build, Source::of(name)) {
@@ -97,10 +99,12 @@ impl Plan {
                     Local::Archive(path)
                 }
                 (None, Source::Engine(name)) => Local::Requested(engine::require(name).await?),
-                (None, Source::Short(name)) if !is_always_pulled && sending == Sending::Allowed => {
-                    engine::find_unpublished(name, reporter).await.map_or(Local::Missing, Local::Present)
+                (None, Source::Short(_) | Source::Registry) => {
+                    if sending == Sending::Allowed && !is_always_pulled && may_be_built(name) {
+                        ambiguous.insert(name.clone());
+                    }
+                    continue;
                 }
-                (None, Source::Short(_) | Source::Registry) => continue,
             };
             ensure!(
                 sending == Sending::Allowed,
@@ -108,6 +112,14 @@ impl Plan {
                 name.cell()
             );
             images.insert(name.clone(), local);
+        }
+        let found = join_all(ambiguous.iter().map(|name| engine::find(name, reporter))).await;
+        for (name, image) in ambiguous.into_iter().zip(found) {
+            match image {
+                Some(image) if image.is_unpublished => images.insert(name, Local::Present(image)),
+                Some(_) => continue,
+                None => images.insert(name, Local::Missing),
+            };
         }
         Ok(Self { images, builds: builds.to_vec() })
     }
@@ -131,6 +143,7 @@ impl Plan {
     /// Builds and imports the images that providers need, and makes the intent refer to the copies.
     pub async fn apply(self, client: &Client, intent: &mut Intent, replaces: Replaces) -> anyhow::Result<()> {
         let LocalImages { import: needed, pinned, architectures } = self.ask(client, intent, replaces).await?;
+        self.ensure_current(client, |name| needed.contains(name) || pinned.contains_key(name)).await?;
         let built = self.build(client, &needed, &architectures).await?;
         let mut references = BTreeMap::new();
         let mut imported = BTreeMap::new();
@@ -145,7 +158,7 @@ impl Plan {
                 },
                 Local::Missing => bail!(
                     "'{}' runs the local image {name}, which can't be found now: check that the container engine is \
-                     running and has the image; to pull the image instead, add a registry to its name",
+                     running and has the image; to pull the image instead, pass --no-local-images",
                     intent.name
                 ),
             };
@@ -175,6 +188,24 @@ impl Plan {
             references.get(name).or(pinned).inspect(|reference| name.clone_from(reference));
         }
         Ok(())
+    }
+
+    /// Fails if providers would run their own image in place of the user's build, because that isn't used.
+    async fn ensure_current(&self, client: &Client, is_used: impl Fn(&String) -> bool) -> anyhow::Result<()> {
+        let present = self.images.iter().filter(|(_, local)| matches!(local, Local::Present(_)));
+        let mut ignored = present.map(|(name, _)| name).find(|name| !is_used(name));
+        for skipped in self.builds.iter().filter(|build| build.is_optional && !is_used(&build.image)) {
+            let earlier_build = engine::find(&skipped.image, &*client.reporter).await;
+            if earlier_build.is_some_and(|image| image.is_unpublished) {
+                ignored = Some(&skipped.image);
+            }
+        }
+        let Some(name) = ignored else { return Ok(()) };
+        bail!(
+            "{} is an image of this machine, but no suitable provider accepts images from your library: push it to a \
+             registry, and pass --no-local-images to run what providers find under that name",
+            name.cell()
+        )
     }
 
     /// Asks the node which of the ambiguous names must mean local images.
@@ -223,6 +254,11 @@ impl Plan {
         }
         Ok(built)
     }
+}
+
+/// Returns whether a name may mean a build of the user's. A digest or a name in the library means the same everywhere.
+fn may_be_built(name: &str) -> bool {
+    !name.contains('@') && name.split('/').next() != Some(REGISTRY)
 }
 
 /// Returns the platform to build for. This machine's `own` architecture is preferred, because it needs no emulator.

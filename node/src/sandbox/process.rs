@@ -33,6 +33,7 @@ const TAIL: usize = 12;
 #[derive(Debug)]
 pub struct Node {
     exe: PathBuf,
+    variables: Vec<(String, String)>,
     /// The data directory's path for this process, and (`inner`) for the node itself.
     dir: PathBuf,
     inner_dir: PathBuf,
@@ -84,10 +85,11 @@ impl Output {
 }
 
 impl Node {
-    pub(super) fn new(exe: PathBuf, dir: PathBuf, log: PathBuf) -> Self {
+    pub(super) fn new(exe: PathBuf, variables: Vec<(String, String)>, dir: PathBuf, log: PathBuf) -> Self {
         let inner = dir.clone();
         Self {
             exe,
+            variables,
             dir,
             inner_dir: inner,
             log,
@@ -210,6 +212,7 @@ impl Node {
             None => Command::new(&self.exe),
         };
         command.arg("--data-dir").arg(&self.inner_dir).env_remove("TOMBOLO_DATA_DIR");
+        command.envs(self.variables.iter().cloned());
         command.envs(self.kubeconfig.iter().map(|file| ("KUBECONFIG", file)));
         command.envs(self.engine.iter().map(|address| ("DOCKER_HOST", address)));
         command.stdin(Stdio::null()).kill_on_drop(true);

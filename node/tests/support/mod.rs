@@ -43,7 +43,8 @@ pub fn skip(reason: &str) {
 }
 
 pub fn sandbox() -> Sandbox {
-    Sandbox::new(env!("CARGO_BIN_EXE_tombolo")).unwrap()
+    let docker = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/users-docker");
+    Sandbox::new(env!("CARGO_BIN_EXE_tombolo")).unwrap().with_variable("TOMBOLO_DOCKER", docker)
 }
 
 /// Returns the settings of an offer that can be sold in steps of 0.1 cores and 16 MiB.

@@ -1,6 +1,7 @@
 //! Calls the user's `docker` or `podman` program, which knows the user's contexts, logins and builders.
 
 use std::{
+    collections::BTreeMap,
     env,
     io::{Seek as _, Write as _},
     process::{Child, Stdio},
@@ -22,6 +23,8 @@ const PROGRAM: &str = "TOMBOLO_DOCKER";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The index of a build for one platform has about 860 bytes. Those of Docker Hub's official images are several times larger.
 const MAX_BUILT_INDEX: u64 = 1024;
+/// The label that Podman gives its builds.
+const BUILDAH_LABEL: &str = "io.buildah.version";
 
 #[derive(Clone)]
 pub(super) struct Engine(String);
@@ -33,7 +36,8 @@ pub struct Image {
     pub(super) name: String,
     /// The digest of its configuration or, in containerd's image store, of its manifest.
     pub(super) id: String,
-    is_unpublished: bool,
+    /// Whether the engine has built, loaded or tagged it, rather than pulled it under this name.
+    pub(super) is_unpublished: bool,
 }
 
 #[derive(Deserialize)]
@@ -45,6 +49,8 @@ struct Inspected {
     identity: Option<Identity>,
     /// Only set in the containerd image store.
     descriptor: Option<Descriptor>,
+    /// Only Podman has them at this level.
+    labels: Option<BTreeMap<String, IgnoredAny>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -62,20 +68,25 @@ struct Pull {
 }
 
 impl Pull {
-    /// Returns whether the image is known to come from elsewhere than Docker Hub's repository with this short name.
+    /// Returns whether the image is known to come from elsewhere than this repository.
     fn is_from_other_than(&self, name: &str) -> bool {
-        !self.repository.is_empty() && self.repository.trim_start_matches("docker.io/library/") != name
+        !self.repository.is_empty() && familiar_name(&self.repository).0 != name
     }
 }
 
 impl Inspected {
     /// Returns whether the image has this name without having been pulled under it.
     fn is_unpublished(&self, name: &str) -> bool {
-        let name = library_name(name);
+        let name = familiar_name(name);
         // Engines also find images by the start of their ids, and Podman by the end of their names.
-        let has_name = self.repo_tags.iter().flatten().any(|tag| library_name(tag) == name);
-        let has_digest = self.repo_digests.iter().flatten().any(|digest| digest.split('@').next() == Some(&name.0));
-        has_name && (!has_digest || self.looks_local(&name.0))
+        let has_name = self.repo_tags.iter().flatten().any(|tag| familiar_name(tag) == name);
+        let repositories = self.repo_digests.iter().flatten().filter_map(|digest| digest.split('@').next());
+        let digests = repositories
+            .filter(|repository| !repository.starts_with("localhost/") && familiar_name(repository).0 == name.0)
+            .count();
+        // Podman gives a digest to its builds, too. An image that it has pulled from an index has two.
+        let is_podman_build = digests == 1 && self.labels.iter().any(|labels| labels.contains_key(BUILDAH_LABEL));
+        has_name && (digests == 0 || is_podman_build || self.looks_local(&name.0))
     }
 
     /// In the containerd image store, all images have digests, and Docker 28 doesn't record their origin.
@@ -90,6 +101,11 @@ impl Inspected {
             (_, None) => false,
         }
     }
+}
+
+/// Returns the repository and the tag of an image, without the parts that mean Docker Hub.
+fn familiar_name(image: &str) -> (String, &str) {
+    library_name(image.trim_prefix("index.docker.io/").trim_prefix("docker.io/").trim_prefix("library/"))
 }
 
 impl Engine {
@@ -190,11 +206,11 @@ pub(super) async fn require(name: &str) -> anyhow::Result<Image> {
     found.with_context(|| format!("cannot find the image {} on this machine", name.cell()))
 }
 
-/// Returns the image with this name that an engine has built or loaded. Most users of registry images have no engine at all.
-pub(super) async fn find_unpublished(name: &str, reporter: &dyn Reporter) -> Option<Image> {
+/// Returns the image with this name in the first engine that has it. Most users of registry images have no engine at all.
+pub(super) async fn find(name: &str, reporter: &dyn Reporter) -> Option<Image> {
     for engine in Engine::installed() {
         match engine.inspect(name).await {
-            Ok(image) => return Some(image).filter(|image| image.is_unpublished),
+            Ok(image) => return Some(image),
             Err(error) if error.is::<Elapsed>() => {
                 let note = format!("cannot check whether {} is a local image: {error}", name.cell());
                 reporter.report(Event::Note(&note));
@@ -223,6 +239,23 @@ mod tests {
             let image =
                 json!({"Id": "0", "RepoTags": ["app:latest"], "RepoDigests": ["app@sha256:0"], "Descriptor": root});
             assert_eq!(Inspected::deserialize(&image).unwrap().is_unpublished("app"), is_built, "{image}");
+        }
+    }
+
+    #[test]
+    fn builds_are_found_under_any_name() {
+        let podman = json!({BUILDAH_LABEL: "1"});
+        for (typed, tag, digests, labels, is_unpublished) in [
+            ("lab/model", "lab/model:latest", &[][..], &json!(null), true),
+            ("docker.io/lab/model", "lab/model:latest", &[], &json!(null), true),
+            ("lab/model", "lab/model:latest", &["lab/model@sha256:0"], &json!(null), false),
+            ("lan:5000/model:1", "lan:5000/model:1", &[], &json!(null), true),
+            ("lan:5000/model:1", "lan:5000/model:1", &["lan:5000/model@sha256:0"], &json!(null), false),
+            ("lan/model:1", "lan/model:1", &["lan/model@sha256:0"], &podman, true),
+            ("lan/model:1", "lan/model:1", &["lan/model@sha256:0", "lan/model@sha256:1"], &podman, false),
+        ] {
+            let image = json!({"Id": "0", "RepoTags": [tag], "RepoDigests": digests, "Labels": labels});
+            assert_eq!(Inspected::deserialize(&image).unwrap().is_unpublished(typed), is_unpublished, "{image}");
         }
     }
 

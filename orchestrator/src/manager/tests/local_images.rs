@@ -71,7 +71,7 @@ fn running_application_keeps_its_architecture() {
 }
 
 #[test]
-fn running_application_keeps_its_route() {
+fn running_application_keeps_its_route_unless_that_ignores_the_local_image() {
     let imported = format!("library.internal/imported/app@sha256:{}", Digest([1; 32]));
     for (image, kept) in [("app", Route::Name), (&imported, Route::Library), (&pinned(), Route::OwnEngine)] {
         let mut harness = Harness::new();
@@ -87,12 +87,13 @@ fn running_application_keeps_its_route() {
         harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([3; 16])) }));
         harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
         harness.restart();
-        assert_eq!(current(&harness, &update), kept);
+        let expected = |fresh| if kept == Route::Name { fresh } else { kept };
+        assert_eq!(current(&harness, &update), expected(Route::Library));
         let mut larger = web("app");
         larger.workloads[0].replicas = 2;
         assert_eq!(current(&harness, &larger), Route::Library);
         for fresh in [Route::Name, Route::OwnEngine] {
-            assert_eq!(harness.manager.updated_route(&ID, &larger, "app", fresh, harness.now), kept);
+            assert_eq!(harness.manager.updated_route(&ID, &larger, "app", fresh, harness.now), expected(fresh));
         }
         assert_eq!(harness.manager.has_images(&larger), image == "app");
         update.place.domains.push("ben".to_owned());
