@@ -203,6 +203,9 @@ pub struct TasksView {
     /// The name of a later job that waits for its results.
     #[serde(default)]
     pub awaited_by: Option<String>,
+    /// Why it can't start until its user retries an earlier job.
+    #[serde(default)]
+    pub blocked: Option<String>,
     /// Whether the job runs a copy of one of the user's local images.
     pub has_imported_image: bool,
     pub has_local_folder: bool,

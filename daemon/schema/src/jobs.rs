@@ -63,6 +63,9 @@ pub struct Tasks {
     /// doesn't expire, and can't be deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub awaited_by: Option<String>,
+    /// Why the job can't start until you retry an earlier job, which has failed or was stopped; left out otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked: Option<String>,
     /// Whether the job runs an imported copy of a local image; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,

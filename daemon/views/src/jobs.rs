@@ -54,6 +54,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         sources,
         after: view.after.clone(),
         awaited_by: view.awaited_by.clone(),
+        blocked: view.blocked.clone(),
         imported: view.has_imported_image,
         has_local_folder: view.has_local_folder,
         is_shell: view.is_shell,

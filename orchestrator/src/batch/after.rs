@@ -46,15 +46,23 @@ impl Batch {
     /// Returns what the job waits for, if that is earlier jobs or their results.
     pub(super) fn earlier_wait(&self) -> Option<&str> {
         match self.earlier.as_ref()? {
-            EarlierJobs::Pending(sentence) | EarlierJobs::Unusable(sentence) => Some(sentence),
+            EarlierJobs::Pending(sentence) | EarlierJobs::Blocked(sentence) | EarlierJobs::Unusable(sentence) => {
+                Some(sentence)
+            }
             EarlierJobs::Succeeded(_) => Some("adding the results of the earlier jobs to its input"),
         }
+    }
+
+    /// Returns why the job can't start until its user retries an earlier one.
+    pub(super) fn blocked(&self, set: &ReplicaSet) -> Option<&str> {
+        let Some(EarlierJobs::Blocked(sentence)) = &self.earlier else { return None };
+        (self.stage(set) == JobStage::Waiting).then_some(sentence)
     }
 
     /// Acts on a change of the earlier jobs.
     pub(crate) fn follow_earlier(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, earlier: EarlierJobs) {
         match &earlier {
-            EarlierJobs::Pending(_) => {}
+            EarlierJobs::Pending(_) | EarlierJobs::Blocked(_) => {}
             EarlierJobs::Succeeded(jobs) => {
                 let input = set.intent().worker().and_then(|worker| worker.input.clone());
                 cx.emit(Effect::Job(JobOrder::Gather { intent: cx.intent, input, jobs: jobs.clone() }));

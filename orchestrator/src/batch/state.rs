@@ -49,6 +49,8 @@ const LISTED_FAILURES: usize = 20;
 pub(crate) enum EarlierJobs {
     /// Some have yet to succeed, as this sentence explains.
     Pending(String),
+    /// One of them has failed or was stopped, as this sentence explains. Only a retry of that job ends the wait.
+    Blocked(String),
     /// All of these have succeeded. They are in the order of their submission.
     Succeeded(Vec<IntentId>),
     /// Their results can never be had, for this reason.
@@ -495,6 +497,7 @@ impl Batch {
             sources: self.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
             after: set.intent().earlier_jobs().to_vec(),
             awaited_by: self.awaited_by.clone(),
+            blocked: self.blocked(set).map(str::to_owned),
             has_imported_image: set.intent().has_imported_image(),
             has_local_folder: set.intent().has_local_folder(),
             is_shell: set.intent().is_shell(),

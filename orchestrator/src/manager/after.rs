@@ -108,7 +108,7 @@ impl Manager {
                     let name = self.unambiguous_name(job);
                     let is_stopped = job.tasks().is_some_and(|tasks| tasks.is_stopped);
                     let fate = if is_stopped { "was stopped" } else { "has failed" };
-                    return EarlierJobs::Pending(format!(
+                    return EarlierJobs::Blocked(format!(
                         "the earlier job {name} {fate}; this job starts once `tombolo job retry {name}` succeeds"
                     ));
                 }

@@ -64,6 +64,11 @@ pub struct Follow {
 pub trait View {
     fn note(&mut self, job: &Intent, text: &str);
 
+    /// Takes a note that is no warning.
+    fn inform(&mut self, job: &Intent, text: &str) {
+        self.note(job, text);
+    }
+
     fn show_prices(&mut self, job: &Intent);
 
     fn show_state(&mut self, job: &Intent);
@@ -280,6 +285,7 @@ impl<V: View> Follower<V> {
                 self.refresh().await?;
                 watch = Stopwatch::start();
             }
+            self.ensure_unblocked()?;
             if self.plan.has_summary {
                 self.view.show_prices(&self.job);
             }
@@ -503,7 +509,7 @@ impl<V: View> Follower<V> {
 
     fn note_moves(&mut self) {
         let moves = self.unpacker.writer.iter_mut().flat_map(|writer| writer.remarks.take_moves());
-        moves.for_each(|note| self.view.note(&self.job, &note));
+        moves.for_each(|note| self.view.inform(&self.job, &note));
     }
 
     pub fn write_table(&mut self) -> anyhow::Result<()> {

@@ -31,6 +31,18 @@ impl<V: View> Follower<V> {
         notes.iter().for_each(|note| self.view.note(&self.job, note));
     }
 
+    /// Fails if the command would wait for a job that only starts once the user has retried an earlier one.
+    pub(super) fn ensure_unblocked(&self) -> anyhow::Result<()> {
+        let blocked = self.job.tasks.as_ref().and_then(|tasks| tasks.blocked.as_ref());
+        let Some(reason) = blocked.filter(|_| self.plan.waits) else { return Ok(()) };
+        let name = full_name(&self.job);
+        anyhow::bail!(
+            "{name} can't start yet: {}. Then follow it with `tombolo job attach {name}`, or remove it now with \
+             `tombolo delete {name}`",
+            reason.cell()
+        )
+    }
+
     /// Fails unless the result of every selected task that has ended was delivered.
     pub fn ensure_complete(&self) -> anyhow::Result<()> {
         let name = full_name(&self.job);

@@ -36,6 +36,10 @@ impl Batch {
         })
     }
 
+    fn is_blocked(&self, id: IntentId) -> bool {
+        self.harness.manager.intent(&id).unwrap().tasks.unwrap().blocked.is_some()
+    }
+
     fn reason_of(&self, id: IntentId) -> String {
         self.harness.manager.intent(&id).unwrap().reason.unwrap_or_default()
     }
@@ -62,8 +66,10 @@ fn job_waits_through_a_failure_and_a_restart_without_capacity_or_deadline() {
     assert!(batch.reason_of(SECOND).contains("test has failed"));
     assert_eq!(batch.harness.manager.intent(&SECOND).unwrap().standing.deadline, None);
     assert_eq!(batch.slots.len(), 1);
+    assert!(batch.is_blocked(SECOND));
 
     batch.control(UserCommand::RetryTasks(Repair::default()));
+    assert!(!batch.is_blocked(SECOND));
     batch.connect(1);
     assert_eq!(batch.gathers(SECOND), None);
     let attempt = batch.effects.iter().rev().find_map(|effect| match effect {
@@ -95,6 +101,7 @@ fn results_stay_while_any_later_job_waits_for_them() {
     batch.control(UserCommand::NoteFetched);
     batch.tell(SECOND, UserCommand::StopTasks);
     assert!(batch.reason_of(THIRD).contains("second was stopped"));
+    assert!(batch.is_blocked(THIRD));
 
     batch.handle(Input::Delete { ticket: Ticket(4), id: ID, deletes_data: false });
     assert!(batch.is_refused());
