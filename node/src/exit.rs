@@ -86,6 +86,7 @@ impl Exit {
             Self::Job(code) => (code, String::new()),
         };
         if !reason.is_empty() {
+            crate::terminal::print_withheld();
             crate::terminal::eprint_line(&format!("tombolo: {reason}"));
         }
         ExitCode::from(code)

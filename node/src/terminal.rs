@@ -17,10 +17,12 @@ use rustix::{
 use tokio::sync::oneshot;
 
 mod progress;
+mod quiet;
 mod table;
 
 pub use client::text::escape_controls;
 pub(crate) use progress::{Console, ReportedTransfer};
+pub(crate) use quiet::{is_quiet, print_withheld, set_quiet};
 pub use table::{Narrowing, table};
 pub(crate) use table::{SHORT_ID, lines as table_lines};
 

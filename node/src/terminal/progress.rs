@@ -15,13 +15,13 @@ use std::{
 
 use client::{
     Reporter,
-    events::{Activity, Event, Meter, STATUS_INTERVAL},
+    events::{Activity, Event, Meter, STATUS_INTERVAL, Silent},
     packing::listing::RULES,
     text::Cell as _,
 };
 use indicatif::{HumanBytes, ProgressBar, ProgressFinish, ProgressStyle};
 
-use super::{eprint_line, escape_controls};
+use super::{eprint_line, escape_controls, is_quiet, quiet::inform};
 
 const STYLE: &str = "{msg} {bar:30} {bytes} of {total_bytes}, {bytes_per_sec}, {eta} left";
 
@@ -42,7 +42,7 @@ struct Bar {
 
 impl Reporter for Console {
     fn report(&self, event: Event<'_>) {
-        eprint_line(&match event {
+        let line = match event {
             Event::Step(text) => text.to_owned(),
             Event::Note(text) => format!("note: {text}"),
             Event::Warning(text) => format!("warning: {text}"),
@@ -58,10 +58,22 @@ impl Reporter for Console {
             Event::DaemonBack => "tombolo: the daemon is responding again".to_owned(),
             Event::LabAway => "tombolo: your lab's node can't be reached: waiting for it".to_owned(),
             Event::LabBack => "tombolo: your lab's node is responding again".to_owned(),
-        });
+        };
+        match event {
+            Event::Step(_) | Event::Note(_) | Event::Job { .. } => inform(line),
+            Event::Warning(_)
+            | Event::ReadingInput
+            | Event::DaemonAway { .. }
+            | Event::DaemonBack
+            | Event::LabAway
+            | Event::LabBack => eprint_line(&line),
+        }
     }
 
     fn begin(&self, activity: Activity<'_>) -> Arc<dyn Meter> {
+        if is_quiet() {
+            return Arc::new(Silent);
+        }
         Arc::new(match activity {
             Activity::Transfer { name, bytes } => Bar { bar: transfer(name, bytes), _lines: None },
             Activity::Stream { name } => stream(name),
@@ -95,7 +107,7 @@ impl Reporter for Console {
     }
 
     fn is_watched(&self) -> bool {
-        io::stderr().is_terminal()
+        io::stderr().is_terminal() && !is_quiet()
     }
 }
 

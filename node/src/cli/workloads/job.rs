@@ -32,7 +32,7 @@ pub(crate) mod ssh;
 mod stop;
 mod submit;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use client::jobs::{Selection, follow::Follow};
 use daemon::api::schema::Phase;
 
@@ -40,6 +40,7 @@ use self::interrupts::Interrupt;
 use crate::{
     cli::{Global, TableArgs, arguments::complete, output::tables},
     exit::OwnError,
+    terminal,
 };
 
 pub(crate) use self::shell::{ShellArgs, migrate_origins, shell};
@@ -47,7 +48,12 @@ pub(crate) use self::shell::{ShellArgs, migrate_origins, shell};
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
     /// Run a program elsewhere: print its output, fetch its files, and exit with its exit code
-    Run(Box<run::RunArgs>),
+    Run {
+        #[command(flatten)]
+        args: Box<run::RunArgs>,
+        #[command(flatten)]
+        quiet: Quiet,
+    },
     /// Print the paths that would not be sent, as JSON
     #[command(hide = true)]
     Unsent(sources::UnsentArgs),
@@ -71,6 +77,8 @@ pub(crate) enum JobCommand {
         /// Print the output in the order of the tasks
         #[arg(short, long)]
         keep_order: bool,
+        #[command(flatten)]
+        quiet: Quiet,
     },
     /// Print the output of a job's tasks
     Logs {
@@ -86,6 +94,8 @@ pub(crate) enum JobCommand {
         /// The job
         #[arg(add = complete::intents())]
         name: String,
+        #[command(flatten)]
+        quiet: Quiet,
     },
     /// Write the results that a job has produced so far to the current folder
     Fetch {
@@ -95,11 +105,23 @@ pub(crate) enum JobCommand {
         /// Instead of the results, write each task's latest checkpoint to checkpoints/NAME/TASK
         #[arg(long)]
         checkpoint: bool,
+        #[command(flatten)]
+        quiet: Quiet,
     },
     /// Run a job's failed and unfinished tasks again, and follow its progress
-    Retry(Box<retry::RetryArgs>),
+    Retry {
+        #[command(flatten)]
+        args: Box<retry::RetryArgs>,
+        #[command(flatten)]
+        quiet: Quiet,
+    },
     /// Run a job or one of its tasks again from its record, unless its files, packages, commit or image have changed
-    Rerun(Box<rerun::RerunArgs>),
+    Rerun {
+        #[command(flatten)]
+        args: Box<rerun::RerunArgs>,
+        #[command(flatten)]
+        quiet: Quiet,
+    },
     /// Stop a job, keeping the output and files of its running tasks
     Stop {
         /// The job
@@ -119,29 +141,56 @@ pub(crate) enum JobCommand {
     },
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct Quiet {
+    /// Print no progress and no notes, only the tasks' output, warnings and errors
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+impl JobCommand {
+    const fn is_quiet(&self) -> bool {
+        match self {
+            Self::Run { quiet, .. }
+            | Self::Attach { quiet, .. }
+            | Self::Wait { quiet, .. }
+            | Self::Fetch { quiet, .. }
+            | Self::Retry { quiet, .. }
+            | Self::Rerun { quiet, .. } => quiet.quiet,
+            Self::Unsent(_)
+            | Self::List { .. }
+            | Self::Show { .. }
+            | Self::Logs { .. }
+            | Self::Stop { .. }
+            | Self::HandOver { .. } => false,
+        }
+    }
+}
+
 /// Runs `tombolo job …`. Commands that end with the code of a program have a code of their own for other errors.
 pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<()> {
+    terminal::set_quiet(command.is_quiet());
     let attached = |name| Follow { prints: true, writes: true, waits: true, ..Follow::of(Selection::all(name)) };
     match command {
-        JobCommand::Run(args) => Box::pin(run::run(global, *args)).await.map_err(OwnError::wrap),
+        JobCommand::Run { args, .. } => Box::pin(run::run(global, *args)).await.map_err(OwnError::wrap),
         JobCommand::Unsent(args) => sources::print_unsent(&args),
         JobCommand::List { watch } => list(global, watch).await,
         JobCommand::Show { name } => show::show(global, &name).await,
-        JobCommand::Attach { name, keep_order } => {
+        JobCommand::Attach { name, keep_order, .. } => {
             follow::run(global, Follow { keep_order, ..attached(name) }, Interrupt::Asks).await.map_err(OwnError::wrap)
         }
         JobCommand::Logs { selection, follow } => logs(global, selection, follow).await,
-        JobCommand::Wait { name } => {
+        JobCommand::Wait { name, .. } => {
             follow::run(global, Follow { prints: false, writes: false, ..attached(name) }, Interrupt::Detaches)
                 .await
                 .map_err(OwnError::wrap)
         }
-        JobCommand::Fetch { selection, checkpoint: true } => checkpoints::fetch(global, selection).await,
-        JobCommand::Fetch { selection, checkpoint: false } => {
+        JobCommand::Fetch { selection, checkpoint: true, .. } => checkpoints::fetch(global, selection).await,
+        JobCommand::Fetch { selection, checkpoint: false, .. } => {
             follow::run(global, Follow { writes: true, ..Follow::of(selection) }, Interrupt::Detaches).await
         }
-        JobCommand::Retry(args) => Box::pin(retry::retry(global, *args)).await.map_err(OwnError::wrap),
-        JobCommand::Rerun(args) => Box::pin(rerun::rerun(global, *args)).await.map_err(OwnError::wrap),
+        JobCommand::Retry { args, .. } => Box::pin(retry::retry(global, *args)).await.map_err(OwnError::wrap),
+        JobCommand::Rerun { args, .. } => Box::pin(rerun::rerun(global, *args)).await.map_err(OwnError::wrap),
         JobCommand::Stop { name, detach } => stop::stop(global, &name, detach).await,
         JobCommand::HandOver { choice } => handover::choose(global, choice).await,
     }

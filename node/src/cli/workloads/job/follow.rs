@@ -126,17 +126,23 @@ async fn conclude(follower: &mut Follower<Screen>) -> anyhow::Result<()> {
         follower.view.note(&follower.job, "stopped; its changed files have come back");
         return Ok(());
     }
-    // A single program speaks for itfollower.
+    let code = progress::exit_code(&tasks);
+    // A single program speaks for itself.
     let has_exited = tasks.count == 1
         && (tasks.succeeded == 1 || tasks.failures.iter().any(|failure| failure.failure.exit_code.is_some()));
     if is_removed && tasks.count > 1 && tasks.failed > 0 {
         // The usual summary would suggest a retry.
         follower.view.note(&follower.job, &format!("{} succeeded, {} failed", tasks.succeeded, tasks.failed));
     } else if !has_exited || !follower.plan.prints {
-        follower.view.note(&follower.job, &job_state::state(&follower.job));
+        let state = job_state::state(&follower.job);
+        if tasks.ended && code != 0 {
+            follower.view.note(&follower.job, &state);
+        } else {
+            follower.view.inform(&follower.job, &state);
+        }
     }
-    match progress::exit_code(&tasks) {
-        code @ 1.. if follower.plan.waits => Err(JobFailed(code).into()),
+    match code {
+        1.. if follower.plan.waits => Err(JobFailed(code).into()),
         _ => Ok(()),
     }
 }
@@ -144,7 +150,7 @@ async fn conclude(follower: &mut Follower<Screen>) -> anyhow::Result<()> {
 fn note_cost(follower: &mut Follower<Screen>) {
     follower.view.show_prices(&follower.job);
     if let Some(cost) = progress::cost(&follower.tasks()) {
-        follower.view.note(&follower.job, &cost);
+        follower.view.inform(&follower.job, &cost);
     }
 }
 
@@ -163,6 +169,10 @@ impl Screen {
 impl View for Screen {
     fn note(&mut self, job: &Intent, text: &str) {
         self.progress.note(job, text);
+    }
+
+    fn inform(&mut self, job: &Intent, text: &str) {
+        self.progress.inform(job, text);
     }
 
     fn show_prices(&mut self, job: &Intent) {

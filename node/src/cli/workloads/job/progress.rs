@@ -69,6 +69,13 @@ impl Progress {
         self.print(&format!("{}: {text}", job.name.cell()));
     }
 
+    /// Prints a note that is no warning.
+    pub(super) fn inform(&mut self, job: &Intent, text: &str) {
+        if !terminal::is_quiet() {
+            self.note(job, text);
+        }
+    }
+
     fn print(&mut self, line: &str) {
         terminal::eprint_line(line);
         self.written += line.len() as u64 + 1;
@@ -78,7 +85,7 @@ impl Progress {
     pub(super) fn show_prices(&mut self, job: &Intent) {
         for note in prices(job) {
             if self.notes.insert(note.clone()) {
-                self.note(job, &note);
+                self.inform(job, &note);
             }
         }
     }
@@ -95,7 +102,7 @@ impl Progress {
                 self.note(job, &note);
             }
         }
-        let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended) else { return };
+        let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended && !terminal::is_quiet()) else { return };
         if let Some(advice) = self.advice.take_if(|_| self.watch.elapsed() >= SHORT_JOB) {
             self.note(job, &advice);
         }
