@@ -208,9 +208,9 @@ async fn tasks_inherit_files_and_daemons_only_in_a_shared_folder() {
     lab.write("list", "");
     let script = "echo -n f >>list; echo -n t >>/dev/shm/list; cat list /dev/shm/list; busybox ps | busybox grep -c '[s]leep 600$'; \
                   busybox setsid busybox sleep 600 & until busybox ps | busybox grep -q '[s]leep 600$'; do :; done";
-    for (option, expected) in [("", "ft0\nft0\n"), ("--shared-folder", "ft0\nfftt1\n")] {
-        let output = finish(lab.run(&format!("--in . --tasks 2 --at-once 1 {option}"), script)).await;
-        assert_eq!((output.code, &*output.stdout), (Some(0), expected), "{output:?}");
+    for (option, code, expected) in [("", 1, "ft0\nft0\n"), ("--shared-folder", 0, "ft0\nfftt1\n")] {
+        let output = finish(lab.run(&format!("--rm --in . --tasks 2 --at-once 1 {option}"), script)).await;
+        assert_eq!((output.code, &*output.stdout), (Some(code), expected), "{output:?}");
     }
 }
 

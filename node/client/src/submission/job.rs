@@ -17,6 +17,7 @@ use orchestrator::{
     local_images::escaped,
 };
 use rear_proto::Rate;
+use worker::bash;
 
 use super::draft::{Draft, JobDraft, TaskValues};
 use crate::{
@@ -32,10 +33,13 @@ use crate::{
     packages::Packages,
 };
 
+/// The characters that make a single word a script, as in `sort<a`. The names of programs don't have them.
+const SHELL_SYNTAX: [char; 7] = ['|', '&', ';', '<', '>', '$', '`'];
+
 /// A job, in the terms of `tombolo job run`. Paths are relative to the current folder.
 #[derive(Debug, Clone)]
 pub struct Job {
-    /// A program with its arguments, a single script for a shell, or a `.wasm` file with its arguments.
+    /// A program with its arguments, a single script for bash, or a `.wasm` file with its arguments.
     pub command: Vec<String>,
     /// The default is that of the program, with a number.
     pub name: Option<String>,
@@ -59,7 +63,7 @@ pub struct Job {
 
     /// The sources of the tasks' values: files, patterns or lists.
     pub each: Vec<String>,
-    /// The number of tasks of a job without values.
+    /// The number of tasks of a sweep without values.
     pub tasks: Option<u32>,
     pub scatter: bool,
     pub shared_folder: bool,
@@ -243,8 +247,9 @@ impl Job {
         let env = self.variables.iter().map(|(name, value)| (name.clone(), literal(value))).collect();
         let mut workload = Workload { env, ..self.workload(name, Image::Oci(escaped(image))) };
 
-        let is_script = matches!(&*self.command, [only] if only.contains(char::is_whitespace));
-        let mut command = if is_script { vec!["sh".to_owned(), "-c".to_owned()] } else { Vec::new() };
+        let is_script =
+            matches!(&*self.command, [only] if only.contains(char::is_whitespace) || only.contains(SHELL_SYNTAX));
+        let mut command = if is_script { bash::PREFIX.map(str::to_owned).into() } else { Vec::new() };
         command.extend(self.command.iter().map(|word| literal(word)));
         if let Some(shell) = self.shell {
             let ports: Vec<_> = self.ports.iter().map(|(port, _)| port.port).collect();
@@ -267,14 +272,17 @@ impl Job {
         let count = self.tasks.unwrap_or(1);
         let worker = has_worker.then(|| Worker {
             out: self.out.clone(),
-            setup: self.setup.clone(),
+            setup: self.setup.as_ref().map(|script| format!("{}{script}", bash::SETUP_LINE)),
             shared_folder: self.shared_folder,
             stdin: self.stdin,
             scatter: self.scatter,
             after,
             ..Worker::default()
         });
-        let tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };
+        let mut tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };
+        if self.tasks.is_some() {
+            tasks.make_sweep(count);
+        }
         // The number of values comes with the input.
         let slots = if self.each.is_empty() {
             self.at_once.min(u16::try_from(count).unwrap_or(MAX_SLOTS))

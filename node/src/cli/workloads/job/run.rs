@@ -173,7 +173,7 @@ pub(crate) struct RunArgs {
     /// A container port to make reachable on this machine, such as 8888 or 9000:8888
     #[arg(short, long, value_name = "[LOCAL:]PORT")]
     port: Vec<PortOption>,
-    /// The program and its arguments, or a single string to run with sh. {} is replaced by the task's value from
+    /// The program and its arguments, or a single string to run with bash. {} is replaced by the task's value from
     /// --each. If that value is a path, {.} removes its extension, {/} removes its folders, and {/.} removes both.
     /// {NAME} is replaced by the value from the list or column called NAME, and {#} by the task's number
     #[arg(trailing_var_arg = true, required_unless_present = "image")]

@@ -104,7 +104,10 @@ impl Origin {
             let values = self.options.0.entry(option.clone()).or_default();
             match option.as_str() {
                 PROGRAM => *values = stored.command[stored.command.len().saturating_sub(values.len())..].to_vec(),
-                "--setup" => *values = Vec::from_iter(stored.setup.clone()),
+                "--setup" => {
+                    let typed = stored.setup.iter().map(|setup| setup.trim_prefix(worker::bash::SETUP_LINE));
+                    *values = typed.map(str::to_owned).collect();
+                }
                 _ => {
                     for entry in values.iter_mut() {
                         if let Some(value) = entry.strip_suffix('=').and_then(|name| stored.variables.get(name)) {
