@@ -118,6 +118,7 @@ impl Jobs {
             status.inputs.retain(|earlier| earlier.version < version);
             status.inputs.push(InputVersion { version, commit, ..input });
         }
+        status.sweep_of_one = tasks.sweep_of_one;
         status.after = intent.earlier_jobs().to_vec();
         self.add_earlier_results(&intent, &mut status).await;
         // The stored values remain if the input is lost. Otherwise all secrets are hidden together, so that each gets its own name.
@@ -166,6 +167,7 @@ fn new_status(id: IntentId, arrived: Time) -> RecordStatus {
         submitted: format!("{time:.3}"),
         after: Vec::new(),
         values: Vec::new(),
+        sweep_of_one: false,
         hidden: BTreeMap::new(),
         task: None,
         of_tasks: None,

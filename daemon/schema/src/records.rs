@@ -38,6 +38,9 @@ pub struct RecordStatus {
     /// The lists from `--each`. There is a task for each combination, and the last list changes fastest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<ValueList>,
+    /// Whether the job is a sweep although it has only one task; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sweep_of_one: bool,
     /// A short digest of each hidden value, salted with the job's id, by the name in its marker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hidden: BTreeMap<String, String>,

@@ -12,7 +12,7 @@ use rear_proto::{
 use serde_json::{Map, Value, json};
 use worker::values::{List, Values};
 
-/// The record of a job with many tasks, beside its table.
+/// The record of a sweep, beside its table.
 pub const RECORD: &str = "record.yaml";
 /// Shorter contents may be a password, whose plain digest anybody could look up.
 const SHORT: u64 = 1 << 10;
@@ -72,10 +72,11 @@ pub fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[String]) -> 
             "gpu": Some(resources.gpu).filter(|gpu| !gpu.is_zero()),
         },
         "tasks": {
-            "count": each.is_none().then_some(tasks.count),
+            "count": (tasks.is_sweep() && each.is_none()).then_some(tasks.count),
             "each": each,
-            "atOnce": component.replicas,
-            "retries": workload.retries,
+            "atOnce": tasks.is_sweep().then_some(component.replicas),
+            // Without any field of `tasks`, the workload would be no job.
+            "retries": workload.retries.unwrap_or(0),
             "maxFailures": tasks.max_failures,
             "sharedFolder": worker.shared_folder,
             "scatter": worker.scatter,
@@ -172,5 +173,15 @@ mod tests {
             }],
         }));
         assert_eq!(intent(&spec(&job, None, &[]).unwrap()), job);
+    }
+
+    #[test]
+    fn spec_tells_a_sweep_of_one_task_from_a_plain_job() {
+        for tasks in [json!({ "count": 1, "retries": 0 }), json!({ "retries": 0 })] {
+            let resources = json!({ "cpu": 1, "memory": "1Gi", "storage": "1Gi" });
+            let workload = json!({ "name": "a", "image": "box", "tasks": tasks, "resources": resources });
+            let job = intent(&json!({ "workloads": [workload] }));
+            assert_eq!(intent(&spec(&job, None, &[]).unwrap()), job);
+        }
     }
 }

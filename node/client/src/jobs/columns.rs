@@ -6,6 +6,8 @@ use anyhow::{Context as _, bail, ensure};
 use orchestrator::intent::table::Table;
 use worker::values::List;
 
+use crate::text;
+
 /// Twenty columns for the largest job. Each cell takes about 50 bytes of a worker's memory.
 const MAX_CELLS: usize = 2_000_000;
 /// The most lines of a title, or of comments, above a header.
@@ -83,12 +85,12 @@ fn is_in_other_case(name: &str, column: &str, header: &[String]) -> bool {
     name.to_lowercase() == column.to_lowercase() && !is_other_column && !is_awk
 }
 
-/// Returns the columns with these names, and a note about the first odd row. `check` gets each row's number and values.
+/// Returns the columns with these names, and notes about comments and the first odd row. `check` gets each row's number and values.
 pub(super) fn read(
     mut table: Table<'_>,
     names: &BTreeSet<&str>,
     check: fn(usize, &str) -> anyhow::Result<()>,
-) -> anyhow::Result<(Vec<List>, Option<String>)> {
+) -> anyhow::Result<(Vec<List>, Vec<String>)> {
     let used = used_columns(&table.header, names);
     check_spelling(&table.header, &used, names)?;
     let mut lists = Vec::new();
@@ -97,7 +99,20 @@ pub(super) fn read(
     }
     let mut count = 0;
     let mut note = None;
-    while let Some((line, row)) = table.next_row().map_err(anyhow::Error::msg)? {
+    let mut comments = 0;
+    // The rows that may have been commented out, or else start with a value such as `#ff0000`.
+    let mut doubtful = Vec::new();
+    while let Some((line, written)) = table.peek_line() {
+        let is_comment = is_comment(written, &table);
+        if is_comment || written.chars().all(|c| c == table.delimiter() || c.is_whitespace()) {
+            comments += usize::from(is_comment);
+            table.skip_line();
+            continue;
+        }
+        if written.starts_with('#') {
+            doubtful.push(line);
+        }
+        let Some((line, row)) = table.next_row().map_err(anyhow::Error::msg)? else { break };
         count += 1;
         let values: String = used.iter().map(|(position, _)| row[*position].as_str()).collect();
         check(count, &values).with_context(|| format!("line {line}"))?;
@@ -116,7 +131,21 @@ pub(super) fn read(
             list.values.push(row[*position].clone());
         }
     }
-    Ok((lists, note))
+    if let Some(line) = doubtful.first().filter(|_| doubtful.len() < count) {
+        bail!(
+            "line {line} starts with #, but looks like a row: if it is a comment, put a space after the #, and otherwise \
+             put its first value in double quotes"
+        );
+    }
+    let skipped = (comments > 0).then(|| format!("skipped {}", text::count(comments, "comment")));
+    Ok((lists, skipped.into_iter().chain(note).collect()))
+}
+
+/// Returns whether a line below the header is clearly no row. QIIME 2 gives the types of its columns after `#q2:`.
+fn is_comment(line: &str, table: &Table<'_>) -> bool {
+    let Some(rest) = line.trim_start_matches(' ').strip_prefix('#') else { return false };
+    let lacks_columns = table.header.len() > 1 && !rest.contains(table.delimiter());
+    rest.is_empty() || rest.starts_with([' ', '#']) || rest.starts_with("q2:") || lacks_columns
 }
 
 /// Refuses a placeholder that is no column, but almost the name of one that the command doesn't use.

@@ -10,9 +10,17 @@ use daemon_schema::{InputBody, InputVersion, JobInput, JobOrigin, LibraryFile, U
 use kernel::{Digest, Quantity};
 use orchestrator::intent::{Intent, MAX_EARLIER_JOBS, Worker};
 use tokio::task::spawn_blocking;
-use worker::values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values};
+use worker::{
+    command::Task,
+    templates::Template,
+    values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values},
+};
 
-use super::{input::Sources, placeholders, record, scattering, values};
+use super::{
+    input::Sources,
+    placeholders::{self, sbatch, scripts},
+    record, scattering, values,
+};
 use crate::{
     Client, Reporter,
     events::{Event, Silent},
@@ -38,6 +46,8 @@ pub struct Input {
     /// The files that only single tasks get, which the listing lacks.
     pub scattered: Vec<File>,
     pub values: Values,
+    /// The variables that have placeholders.
+    pub templates: Vec<Template>,
     pub has_stdin: bool,
     /// What the user may not expect.
     pub notes: Vec<String>,
@@ -64,16 +74,39 @@ impl Input {
         intent: &mut Intent,
         needs_storage: bool,
     ) -> anyhow::Result<Self> {
+        let is_shell = intent.is_shell();
         let Some(component) = intent.workloads.iter_mut().find(|workload| workload.tasks.is_some()) else {
             return Ok(Self::default());
         };
         let command = component.command();
+        let variables = layout::variables(&component.workload);
+        placeholders::check_separators(&command)?;
         let tasks = component.tasks.get_or_insert_default();
+        let is_sweep = tasks.is_sweep() || !each.is_empty();
         let Some(worker) = &mut tasks.worker else { return Ok(Self::default()) };
-        if each.is_empty() && tasks.count > 1 {
+        if each.is_empty() && is_sweep {
             values::check_placeholders(&command, &Values::default(), &[])?;
         }
-        let (values, mut notes) = values::read(base, each, listing.as_ref().map(|listing| &*listing.files), &command)?;
+        let files = listing.as_ref().map(|listing| &*listing.files);
+        let (values, mut notes) = values::read(base, each, files, &command, &variables)?;
+        let mut templates = Vec::new();
+        if is_sweep {
+            notes.extend(placeholders::check_unreplaced(&command, &variables, worker, &values)?);
+            templates = placeholders::templates(&command, &variables, &values);
+        }
+        worker.templates = templates.iter().map(|template| template.name.clone()).collect();
+        if !is_shell {
+            let task = Task { number: 1, values: values.of(1) };
+            let first = task.preview(&task.complete(&command, &templates));
+            // A value that can't be put into the script fails only its own task.
+            let scripts = scripts::of(first.as_ref().unwrap_or(&command), files.unwrap_or_default());
+            placeholders::check_lists(&command, &templates, &scripts, &values)?;
+            let varies = !each.is_empty() || !templates.is_empty() || command.iter().any(|word| word.contains("{#}"));
+            let job = sbatch::Job { command: &command, variables: &variables, is_sweep, varies };
+            for script in &scripts {
+                notes.extend(job.check(script)?);
+            }
+        }
         let names: Vec<_> = values.lists.iter().filter_map(|list| list.name.as_deref()).collect();
         worker
             .out
@@ -99,11 +132,8 @@ impl Input {
             );
         }
         if !values.lists.is_empty() {
-            tasks.count = u32::try_from(values.count())?;
+            tasks.make_sweep(u32::try_from(values.count())?);
             component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(u16::MAX));
-        }
-        if tasks.count > 1 || !values.lists.is_empty() {
-            notes.extend(placeholders::unreplaced(component, &values));
         }
         if needs_storage {
             // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
@@ -111,7 +141,7 @@ impl Input {
             let storage = &mut component.workload.resources.storage;
             *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
         }
-        Ok(Self { listing, scattered, values, has_stdin, notes, stdin: None })
+        Ok(Self { listing, scattered, values, templates, has_stdin, notes, ..Self::default() })
     }
 
     /// Returns the input of a job that gets the `values` of an earlier one.
@@ -122,7 +152,14 @@ impl Input {
         sources: &Sources,
         intent: &mut Intent,
     ) -> anyhow::Result<Self> {
+        let mut templates = Vec::new();
+        if let Some((component, tasks)) = intent.job()
+            && (tasks.is_sweep() || values.only.is_some())
+        {
+            templates = placeholders::templates(&component.command(), &layout::variables(&component.workload), &values);
+        }
         let Some(worker) = intent.worker_mut() else { return Ok(Self::default()) };
+        worker.templates = templates.iter().map(|template| template.name.clone()).collect();
         worker.input = None;
         worker.stdin = has_stdin;
         worker.columns = values.lists.iter().any(|list| list.is_column);
@@ -132,7 +169,7 @@ impl Input {
         let scattered =
             listing.as_mut().filter(|_| worker.scatter).map(|listing| scattering::take(listing, &values.all_paths()));
         let scattered = scattered.transpose()?.unwrap_or_default();
-        Ok(Self { listing, scattered, values, has_stdin, ..Self::default() })
+        Ok(Self { listing, scattered, values, templates, has_stdin, ..Self::default() })
     }
 
     /// Replaces the files with those of a later listing. The tasks keep their values.

@@ -1,53 +1,150 @@
-//! Finds the texts in a job that look like placeholders, but that no task replaces.
+//! Makes sure that the values of a sweep reach its tasks, and that no placeholder is left as text.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use orchestrator::intent::Component;
-use rear_proto::pod::Value;
+use anyhow::{bail, ensure};
+use orchestrator::intent::{OutKind, Worker};
 use worker::{
     command::{Task, names},
+    templates::Template,
     values::Values,
 };
 
+#[path = "sbatch.rs"]
+pub(super) mod sbatch;
+#[path = "scripts.rs"]
+pub(super) mod scripts;
+use self::scripts::Script;
 use super::columns;
 
-/// Returns notes on texts that look like placeholders, but aren't replaced.
-pub(super) fn unreplaced(component: &Component, values: &Values) -> Vec<String> {
+/// The placeholders for a task's whole value, or for a part of it.
+pub(super) const WHOLE_VALUE: [&str; 4] = ["", ".", "/", "/."];
+
+/// Returns the variables in which the tasks of a sweep replace something.
+pub(super) fn templates(command: &[String], variables: &BTreeMap<String, String>, values: &Values) -> Vec<Template> {
     let task = Task { number: 1, values: values.of(1) };
-    let command = component.command();
-    let listed = |names: BTreeSet<&str>| names.iter().map(|name| format!("{{{name}}}")).collect::<Vec<_>>().join(", ");
-    let mut notes = Vec::new();
-    let unknown =
-        command.iter().flat_map(|word| names(word)).filter(|name| is_of_gnu_parallel(name) && !task.knows(name));
-    let unknown = listed(unknown.collect());
-    if !unknown.is_empty() {
-        let known = ["", "#"].into_iter().chain(values.lists.iter().filter_map(|list| list.name.as_deref()));
-        let known = listed(known.filter(|name| task.knows(name)).collect());
-        notes.push(format!("unknown placeholders are left as text: {unknown}; this job has {known}"));
-    }
-    let mut workload = component.workload.clone();
-    let variables =
-        workload.make_pod().into_iter().flat_map(|pod| &pod.containers).flat_map(|container| &container.env);
-    let mut others: Vec<_> = variables
-        .filter_map(
-            |variable| if let Value::Text(text) = &variable.value { Some((&*variable.name, text)) } else { None },
-        )
-        .collect();
-    for worker in component.tasks.iter().flat_map(|tasks| &tasks.worker) {
-        others.extend(worker.setup.iter().map(|setup| ("--setup", setup)));
-        others.extend(worker.out.iter().map(|out| ("--out-file", &out.path)));
-    }
-    for (place, text) in others {
-        if let Some(name) = names(text).find(|name| task.knows(name)) {
-            notes.push(format!("{{{name}}} in {place} is left as text: placeholders only work in the command"));
+    let mut templates = Vec::new();
+    for (name, value) in variables {
+        let template = Template::new(name, value);
+        if names(&template.text).any(|name| task.knows(name)) || task.fill(&template.text) != *value {
+            templates.push(template);
         }
     }
-    notes
+    // A job that refers to each list by its name has no use for `{}`, which is then an empty object of JSON.
+    let used = used_names(command, &templates);
+    let names_all_lists = values.lists.iter().all(|list| list.name.as_deref().is_some_and(|name| used.contains(name)));
+    if names_all_lists {
+        templates.retain(|template| template.text != "{}");
+    }
+    templates
 }
 
-/// Returns whether a text in braces looks like a placeholder of GNU parallel, such as `{1}` or `{//}`.
-fn is_of_gnu_parallel(text: &str) -> bool {
-    !text.contains("..") && text.chars().all(|c| c.is_ascii_digit() || "./%".contains(c))
+fn used_names<'a>(command: &'a [String], templates: &'a [Template]) -> BTreeSet<&'a str> {
+    let texts = command.iter().chain(templates.iter().map(|template| &template.text));
+    texts.flat_map(|text| names(text)).collect()
+}
+
+/// Refuses a sweep with a list whose values no task would get.
+pub(super) fn check_lists(
+    command: &[String],
+    templates: &[Template],
+    scripts: &[Script],
+    values: &Values,
+) -> anyhow::Result<()> {
+    let command = Task { number: 1, values: values.of(1) }.complete(command, templates);
+    let used = used_names(&command, templates);
+    let reads_variable = scripts.iter().any(|script| script.text.contains("TOMBOLO_VALUE"));
+    if reads_variable || WHOLE_VALUE.iter().any(|name| used.contains(name)) {
+        return Ok(());
+    }
+    let mut seen = BTreeSet::new();
+    for list in &values.lists {
+        let name = list.name.as_deref().unwrap_or_default();
+        let is_first = seen.insert(name);
+        ensure!(is_first, "several lists are named '{name}': join their values, or rename all but one");
+        let which = if name.is_empty() { "--each".to_owned() } else { format!("the list '{name}'") };
+        ensure!(
+            used.contains(name),
+            "the tasks would never get the values of {which}: put {{{name}}} into the command, or pass it in a \
+             variable, as in -e VALUE={{{name}}}"
+        );
+    }
+    Ok(())
+}
+
+/// Refuses the values of GNU parallel after the command, unless they are for that program.
+pub(super) fn check_separators(command: &[String]) -> anyhow::Result<()> {
+    let mut own_words = command.iter().take_while(|word| !word.ends_with("parallel"));
+    if let Some(separator) = own_words.find(|word| matches!(word.trim_end_matches('+'), ":::" | "::::")) {
+        bail!(
+            "'{separator}' doesn't give tasks their values: pass them before the command, as in --each x=a,b or --each \
+             FILE. If the word is meant for your program, put the whole command in quotes"
+        );
+    }
+    Ok(())
+}
+
+/// Refuses a sweep with a placeholder that its tasks would get as text. Returns notes on those that may be meant as text.
+pub(super) fn check_unreplaced(
+    command: &[String],
+    variables: &BTreeMap<String, String>,
+    worker: &Worker,
+    values: &Values,
+) -> anyhow::Result<Vec<String>> {
+    let task = Task { number: 1, values: values.of(1) };
+    if let Some(name) = name_of_gnu_parallel(&command.join(" "), values) {
+        bail!(
+            "this job has no placeholder {{{name}}}: write {{}} for the task's value, or name a list or a column, as in \
+             --each lr=1,2 with {{lr}}. To pass {{{name}}} as text, write {{={name}}}"
+        );
+    }
+    // Braces within a longer value are often meant for the program, as in the format of a log.
+    for (variable, value) in variables {
+        let Some(name) = names(value).next().filter(|name| *value == format!("{{{name}}}")) else { continue };
+        let is_unknown = !unknown_names(std::slice::from_ref(value), values).is_empty();
+        ensure!(
+            !is_unknown && name_of_gnu_parallel(value, values).is_none(),
+            "this job has no placeholder {value}: correct the variable {variable}, or write {{={name}}} to pass {value} \
+             as text"
+        );
+    }
+    let files = worker.out.iter().filter(|out| out.kind == OutKind::File).map(|out| ("--out-file", &out.path));
+    let mut notes = Vec::new();
+    for (place, text) in worker.setup.iter().map(|setup| ("--setup", setup)).chain(files) {
+        for name in names(text).filter(|name| task.knows(name)).collect::<BTreeSet<_>>() {
+            let why = "placeholders only work in the command and in variables";
+            // A setup may run `find -exec`, or `xargs`.
+            ensure!(name.is_empty() && place == "--setup", "{place} contains {{{name}}}, but {why}: remove it");
+            notes.push(format!("{{}} in {place} is left as text: {why}"));
+        }
+    }
+    if values.lists.is_empty() && used_names(command, &[]).contains("") {
+        notes.push("{} is left as text, because only --each gives tasks values; their number is {#}".to_owned());
+    }
+    Ok(notes)
+}
+
+/// Returns the first placeholder that only GNU parallel has, such as `{1}`, `{2/.}` or `{//}`.
+fn name_of_gnu_parallel<'a>(text: &'a str, values: &Values) -> Option<&'a str> {
+    let task = Task { number: 1, values: values.of(1) };
+    for (at, _) in text.match_indices('{') {
+        let (name, after) = text[at + 1..].split_once('}')?;
+        let before = &text[..at];
+        let is_foreign = match name.trim_end_matches(['.', '/']).parse::<usize>() {
+            Ok(position) => (1..=values.lists.len().max(1)).contains(&position) && !is_repetition(before, position),
+            Err(_) => matches!(name, "//" | "%"),
+        };
+        if is_foreign && !task.knows(name) && !is_in_code(before, after) {
+            return Some(name);
+        }
+    }
+    None
+}
+
+/// Returns whether a number in braces after a text repeats a part of a regular expression, as in `[0-9]{1}` and `a{2}`.
+fn is_repetition(before: &str, number: usize) -> bool {
+    let follows_class = before.ends_with(']') || before.chars().rev().nth(1) == Some('\\');
+    follows_class || number > 1 && before.ends_with(char::is_alphanumeric)
 }
 
 /// Returns the names in braces that the tasks don't know, and that aren't code.
@@ -83,4 +180,86 @@ fn is_in_code(before: &str, after: &str) -> bool {
         || is_f_string('"')
         || is_format
         || program == Some("jq")
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use worker::values::List;
+
+    use super::*;
+
+    /// Returns the names of the variables with placeholders. The command is a script, and an empty name is an unnamed list.
+    fn check(lists: &[&str], variable: &str, script: &str) -> anyhow::Result<Vec<String>> {
+        let list = |name: &&str| List {
+            name: (!name.is_empty()).then(|| (*name).to_owned()),
+            values: vec!["1".to_owned(), "2".to_owned()],
+            is_column: false,
+        };
+        let values = Values { lists: lists.iter().map(list).collect(), only: None };
+        let command = ["sh", "-c", script].map(str::to_owned);
+        let variables = BTreeMap::from([("V".to_owned(), variable.to_owned())]);
+        let templates = templates(&command, &variables, &values);
+        check_unreplaced(&command, &variables, &Worker::default(), &values)?;
+        check_lists(&command, &templates, &scripts::of(&command, &[]), &values)?;
+        Ok(templates.into_iter().map(|template| template.name).collect())
+    }
+
+    #[test]
+    fn sweep_whose_values_never_arrive_is_refused() {
+        for (lists, variable, script, expected) in [
+            (&["lr", "seed"][..], "", "train {lr}", "the list 'seed'"),
+            (&["lr", "seed"], "{lr}", "train", "the list 'seed'"),
+            (&["lr", "lr"], "", "train {lr}", "several lists"),
+            (&["lr", ""], "", "train {lr}", "values of --each"),
+            (&["lr"], "", "train {#}", "the list 'lr'"),
+            (&["lr"], "", "train;", "the list 'lr'"),
+            (&["lr"], "", "train # slowly", "the list 'lr'"),
+            (&["lr"], r#"{"a": {}}"#, "train;", "the list 'lr'"),
+            (&["lr"], "", "train run{1}", "no placeholder {1}"),
+            (&["a", "b"], "", "train {a} {b} {2/.}", "no placeholder {2/.}"),
+            (&[""], "", "cp {} {//}", "no placeholder {//}"),
+            (&["lr"], "{rate}", "train", "correct the variable V"),
+            (&["lr"], "{1}", "train", "correct the variable V"),
+        ] {
+            let error = check(lists, variable, script).unwrap_err().to_string();
+            assert!(error.contains(expected), "{script}: {error}");
+        }
+    }
+
+    #[test]
+    fn values_arrive_as_arguments_or_in_variables() {
+        for (lists, variable, script, is_template) in [
+            (&["lr", "seed"][..], "{asctime} {message}", "train", false),
+            (&["lr", "seed"], "", "train {#} $TOMBOLO_VALUE", false),
+            (&["lr", "seed"], "s{seed}", "train {lr}", true),
+            (&["lr"], "{}", "train {lr}", false),
+            (&["lr"], "{}", "train;", true),
+            (&[""], "{}", "train {}", true),
+            (&[], "{#}", "train", true),
+            (&["a", "b"], "{=a}", r"grep -E 'x{2}[0-9]{1}\d{1} {3}' ${1} {=1} {}", true),
+        ] {
+            assert_eq!(check(lists, variable, script).unwrap().len(), usize::from(is_template), "{variable} {script}");
+        }
+    }
+
+    #[test]
+    fn separators_are_only_for_gnu_parallel() {
+        let check = |command: &str| check_separators(&command.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        assert!(check("gzip {} ::: a b").is_err());
+        assert!(check("gzip ::::+ list").is_err());
+        assert!(check("/usr/bin/parallel gzip ::: a b").is_ok());
+    }
+
+    #[test]
+    fn setup_has_no_placeholders() {
+        let values = Values { lists: vec![List { values: vec!["a".to_owned()], ..List::default() }], only: None };
+        let check = |setup: &str| {
+            let worker = Worker { setup: Some(setup.to_owned()), ..Worker::default() };
+            check_unreplaced(&[], &BTreeMap::new(), &worker, &values)
+        };
+        assert!(check("fetch {#}").is_err());
+        assert_eq!(check("find -exec rm {} +").unwrap().len(), 1);
+    }
 }

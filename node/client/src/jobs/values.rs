@@ -1,30 +1,32 @@
 //! Reads the values of tasks: lines or columns of a file, files of the working folder, or a list.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     io::{self, Read as _},
     path::Path,
 };
 
 use anyhow::{Context as _, bail, ensure};
-use globset::Glob;
+use globset::GlobBuilder;
 use orchestrator::intent::table::Table;
 use rear_proto::tasks::MAX_TASKS;
 use system::text;
 use worker::{
+    Pattern,
     command::Task,
     values::{List, Values},
 };
 
-use super::{columns, placeholders::unknown_names};
+use super::{
+    columns,
+    placeholders::{WHOLE_VALUE, unknown_names},
+};
 use crate::{packing::listing::File, text::count};
 
 /// The most bytes of a value, and of a file with values.
 const MAX_VALUE: usize = 4 << 10;
 const MAX_FILE: usize = 64 << 20;
-/// The placeholders for a task's whole value, or for a part of it.
-const WHOLE_VALUE: [&str; 4] = ["", ".", "/", "/."];
 
 /// Reads the sources, and returns their values with notes for the user. `files` is `None` if the job has no working folder.
 /// Paths are relative to `base`.
@@ -33,8 +35,11 @@ pub(super) fn read(
     sources: &[String],
     files: Option<&[File]>,
     command: &[String],
+    variables: &BTreeMap<String, String>,
 ) -> anyhow::Result<(Values, Vec<String>)> {
     let mut names: BTreeSet<_> = command.iter().flat_map(|word| worker::command::names(word)).collect();
+    // A variable's `{}` may be JSON, so it doesn't keep a table from being split.
+    names.extend(variables.values().flat_map(|value| worker::command::names(value)).filter(|name| !name.is_empty()));
     names.retain(|name| !sources.iter().any(|source| named_list(base, source).is_some_and(|list| list.0 == *name)));
     let mut reader = Reader { base, files, names, notes: Vec::new(), columns: Vec::new(), unsplit_table: None };
     let mut values = Values::default();
@@ -80,7 +85,7 @@ struct Reader<'a> {
     columns: Vec<String>,
     base: &'a Path,
     files: Option<&'a [File]>,
-    /// The names in the command that may be those of columns.
+    /// The names in the command and the variables that may be those of columns.
     names: BTreeSet<&'a str>,
     notes: Vec<String>,
     /// The name and the columns of a CSV or TSV file of which the command names no column.
@@ -93,15 +98,7 @@ impl Reader<'_> {
         let (name, values) = if let Some((name, values)) = named_list(self.base, source) {
             (Some(name.to_owned()), values.split(',').map(str::to_owned).collect())
         } else if worker::is_pattern(source) && !path.exists() {
-            let found = matching(source, self.files)?;
-            let depth = |path: &str| path.trim_start_matches("./").matches('/').count();
-            if let Some(deep) = found.iter().find(|name| !source.contains("**") && depth(name) > depth(source)) {
-                self.notes.push(format!(
-                    "'{source}' also matches files in subfolders, such as {deep}; to leave those out, pipe the names \
-                     of the files that you want to `--each -`"
-                ));
-            }
-            (None, found)
+            (None, matching(source, self.files)?)
         } else {
             ensure!(
                 !source.contains('=') || path.exists(),
@@ -110,8 +107,8 @@ impl Reader<'_> {
             let text = text_of(&path)?;
             if let Some(table) = self.table(source, &text) {
                 self.columns.extend(table.header.iter().cloned());
-                let (lists, note) = columns::read(table, &self.names, check)?;
-                self.notes.extend(note.map(|note| format!("in {source}, {note}")));
+                let (lists, notes) = columns::read(table, &self.names, check)?;
+                self.notes.extend(notes.iter().map(|note| format!("in {source}, {note}")));
                 return Ok(lists);
             }
             (None, lines(&text)?)
@@ -217,6 +214,7 @@ fn check(task: usize, value: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Returns the paths that a shell would list for a pattern, except that a last `**` only stands for files.
 fn matching(pattern: &str, files: Option<&[File]>) -> anyhow::Result<Vec<String>> {
     let Some(files) = files else {
         bail!(
@@ -224,9 +222,13 @@ fn matching(pattern: &str, files: Option<&[File]>) -> anyhow::Result<Vec<String>
              files' names into a file, and pass that to --each"
         )
     };
-    let glob = Glob::new(pattern.trim_start_matches("./"))?.compile_matcher();
-    let found = files.iter().filter(|file| !file.is_folder && glob.is_match(&file.name));
-    let names: Vec<_> = found
+    let text = pattern.trim_start_matches("./").trim_end_matches('/');
+    let glob = GlobBuilder::new(text).literal_separator(true).build()?.compile_matcher();
+    let hiding = Pattern::new(text).context("it is no valid pattern")?;
+    let names: Vec<_> = files
+        .iter()
+        .filter(|file| if file.is_folder { !pattern.ends_with("**") } else { !pattern.ends_with('/') })
+        .filter(|file| !file.name.is_empty() && glob.is_match(&file.name) && hiding.is_visible(&file.name))
         .map(|file| {
             file.name
                 .to_str()
@@ -234,7 +236,10 @@ fn matching(pattern: &str, files: Option<&[File]>) -> anyhow::Result<Vec<String>
                 .with_context(|| format!("the name {} is not UTF-8", file.name.display()))
         })
         .collect::<anyhow::Result<_>>()?;
-    ensure!(!names.is_empty(), "no file in the working folder matches it");
+    ensure!(
+        !names.is_empty(),
+        "no file in the working folder matches it: to search subfolders, use ** as in '**/*.csv'"
+    );
     Ok(names)
 }
 
@@ -249,7 +254,7 @@ mod tests {
         let folder = tempfile::tempdir()?;
         fs::write(folder.path().join(file), text)?;
         let sources: Vec<_> = list.iter().chain([&file]).map(ToString::to_string).collect();
-        let (values, _) = read(folder.path(), &sources, None, &[command.to_owned()])?;
+        let (values, _) = read(folder.path(), &sources, None, &[command.to_owned()], &BTreeMap::new())?;
         let task = |task| values.of(task).iter().map(|(_, value)| *value).collect::<Vec<_>>().join("|");
         Ok((1..=u32::try_from(values.count())?).map(task).collect())
     }
@@ -348,15 +353,60 @@ mod tests {
     fn skipped_and_merged_lines_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("t.tsv"), "Screens\nname\tsize\na\t\"5\nb\t7\"\nc\t9\n").unwrap();
-        let (values, notes) = read(folder.path(), &["t.tsv".to_owned()], None, &["{name}".to_owned()]).unwrap();
+        let (values, notes) =
+            read(folder.path(), &["t.tsv".to_owned()], None, &["{name}".to_owned()], &BTreeMap::new()).unwrap();
         assert_eq!(values.count(), 2);
         assert!(notes[0].contains("skipped 1 line above"), "{notes:?}");
         assert!(notes[1].contains("lines 3 to 4 are one task"), "{notes:?}");
     }
 
     #[test]
+    fn comments_in_a_table_are_no_tasks() {
+        for text in ["a,b\n#q2:types,numeric\n1,2\n3,#4", "a,b\n1,2\n,\n# \"0,0,0\n##0,0\n#old\n3,#4\n#"] {
+            assert_eq!(tasks("t.csv", text, &[], "{a} {b}").unwrap(), ["1|2", "3|#4"], "{text}");
+        }
+        assert_eq!(tasks("t.csv", "a,b\n#f00,1\n# blue\n#00f,2", &[], "{a}").unwrap(), ["#f00", "#00f"]);
+        assert_eq!(tasks("t.csv", "a,b\n\"#f00\",1\nblue,2", &[], "{a}").unwrap(), ["#f00", "blue"]);
+        assert_eq!(tasks("lines", "# a\nb", &[], "{}").unwrap(), ["# a", "b"]);
+    }
+
+    #[test]
+    fn variables_can_name_columns() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("t.csv"), "a,b\n1,2").unwrap();
+        let variables = [("B", "{b}"), ("OPTIONS", "{}")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let (values, _) = read(folder.path(), &["t.csv".to_owned()], None, &[], &variables.into()).unwrap();
+        assert_eq!(values.of(1), [(Some("b"), "2")]);
+    }
+
+    #[test]
+    fn patterns_match_as_in_a_shell() {
+        let file = |name: &str| File {
+            path: name.into(),
+            name: name.into(),
+            size: 0,
+            is_folder: !name.contains('.'),
+            mode: 0,
+            stamp: None,
+        };
+        let files = [".b.csv", "a.csv", "old", "old/.c.csv", "old/a.csv"].map(file);
+        for (pattern, expected) in [
+            ("./*.csv", &["a.csv"][..]),
+            ("*/*.csv", &["old/a.csv"]),
+            ("**/*.csv", &["a.csv", "old/a.csv"]),
+            (".*.csv", &[".b.csv"]),
+            ("*", &["a.csv", "old"]),
+            ("*/", &["old"]),
+            ("**", &["a.csv", "old/a.csv"]),
+        ] {
+            assert_eq!(matching(pattern, Some(&files)).unwrap(), expected, "{pattern}");
+        }
+    }
+
+    #[test]
     fn tables_that_would_be_misread_are_refused() {
         for (text, expected) in [
+            ("a,b\n# c\n1,2\n#f00,3", "line 4 starts with #"),
             ("a,b\n1,2\n3", "line 3 has 1"),
             ("a,b\n1,2,3", "line 2 has 3"),
             ("a,b\n1,\"2\n3,4", "line 2: a quotation mark"),
@@ -375,7 +425,8 @@ mod tests {
         let utf16 = [0xff, 0xfe].into_iter().chain("a b\r\nü\r\n".encode_utf16().flat_map(u16::to_le_bytes)).collect();
         for bytes in [b"a b\n\xc3\xbc".to_vec(), b"\xef\xbb\xbfa b\r\n\r\n\xc3\xbc\r\n \r\n".to_vec(), utf16] {
             std::fs::write(folder.path().join("list"), bytes).unwrap();
-            let values = read(folder.path(), &["list".to_owned(), "n=1,2,3".to_owned()], None, &[]).unwrap().0;
+            let values =
+                read(folder.path(), &["list".to_owned(), "n=1,2,3".to_owned()], None, &[], &BTreeMap::new()).unwrap().0;
             assert_eq!((&values.lists[0].values, values.count()), (&vec!["a b".to_owned(), "ü".to_owned()], 6));
         }
     }
