@@ -1,6 +1,6 @@
 //! The records of jobs and `job rerun`, with real daemons and a real engine.
 
-use std::{fs, process::Command};
+use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _, process::Command};
 
 use serde_json::{Value, json};
 use tombolo::sandbox::Output;
@@ -40,7 +40,7 @@ async fn table_and_record_say_which_input_and_commit_each_task_had() {
     lab.write("run.sh", "[ $1 = 2 ] && echo $TOMBOLO_COMMIT >results/commit");
     let first = commit(&lab);
     let options = "--in . --out results --each model.depth=2,3 --each exit==1+1 --at-once 1";
-    let output = finish(lab.run(options, "/bin/sh run.sh {model.depth}")).await;
+    let output = finish(lab.run(options, "/bin/sh run.sh {model.depth} {exit}")).await;
     assert_eq!(output.code, Some(1), "{output:?}");
 
     lab.write("run.sh", "echo $TOMBOLO_COMMIT >results/commit");
@@ -64,6 +64,41 @@ async fn table_and_record_say_which_input_and_commit_each_task_had() {
     assert_refused(&job(&lab, "rerun batch").await, &reasons);
     let output = job(&lab, "rerun batch/2").await;
     assert_eq!(output.code, Some(0), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_commit_with_the_same_files_repeats_the_job_and_a_dry_run_only_compares() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("code", "");
+    let first = commit(&lab);
+    let latin = |name: &[u8]| lab.folder.join(OsStr::from_bytes(name));
+    fs::write(latin(b"m\xe4ller"), "1").unwrap();
+    fs::write(latin(b"m\xfcller"), "2").unwrap();
+    let output = finish(lab.run("--in .", "echo $TOMBOLO_COMMIT")).await;
+    assert_eq!(output.stdout, format!("{first}-dirty\n"), "{output:?}");
+    let second = commit(&lab);
+
+    let dry = job(&lab, "rerun batch --name again --dry-run").await;
+    assert_eq!(dry.code, Some(0), "{dry:?}");
+    assert!(dry.stdout.contains("TOMBOLO_COMMIT"), "{dry:?}");
+    assert_ne!(job(&lab, "show again").await.code, Some(0));
+
+    let again = job(&lab, "rerun batch --name again").await;
+    assert_eq!(again.stdout, output.stdout, "{again:?}");
+    assert!(again.stderr.contains(&format!("the commit is {second}, but was {first}")), "{again:?}");
+
+    fs::write(latin(b"m\xe4ller"), "3").unwrap();
+    let dry = job(&lab, "rerun batch --dry-run").await;
+    assert_refused(&dry, &[r"the file m\xE4ller has changed", "1 difference "]);
+    assert_eq!(job(&lab, "rerun batch --force").await.stdout, format!("{second}-dirty\n"));
+
+    fs::write(latin(b"m\xe4ller"), "1").unwrap();
+    let record = job(&lab, "show batch").await.stdout;
+    lab.write("../cut.yaml", record.trim_end().rsplit_once('\n').unwrap().0);
+    assert_refused(&job(&lab, "rerun ../cut.yaml").await, &["the end of ../cut.yaml is cut off"]);
+
+    lab.write("../lossy.json", &job(&lab, "show --json batch").await.stdout.replace(r"\\xE4", "\u{fffd}"));
+    assert_refused(&job(&lab, "rerun ../lossy.json").await, &["lacks its exact name"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,6 +150,10 @@ async fn secrets_stay_out_of_the_record_and_are_passed_again() {
         }
     }
 
+    lab.write("intent.yaml", lab.read("results/record.yaml").split("\nstatus:").next().unwrap());
+    let output = finish(lab.program(&["submit", "intent.yaml"])).await;
+    assert_ne!(output.code, Some(0), "{output:?}");
+    assert!(output.stderr.contains("has the marker <hidden:"), "{output:?}");
     assert_refused(&job(&lab, "rerun batch --force").await, &["API_KEY", "LOGIN", "PGPASSWORD", "-e NAME"]);
     let output = job(&lab, "rerun batch/2 -e PGPASSWORD=other -e API_KEY=rose").await;
     assert_refused(&output, &["the hidden value PGPASSWORD has changed", "1 difference "]);

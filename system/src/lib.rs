@@ -7,6 +7,7 @@
 //! | `other_process.rs` | looks at another process |
 //! | `files.rs` | operations on files and file systems |
 //! | `text.rs`, `home.rs` | reads text files written by users; expands `~` in paths |
+//! | `watch.rs` | learns which files are opened |
 //! | `clock.rs` | reads the clocks |
 //! | `sockets.rs` | operations on sockets |
 //! | `name_lock.rs` | a name that only one process of the machine can hold |
@@ -22,6 +23,7 @@ pub mod process;
 pub mod program;
 pub mod sockets;
 pub mod text;
+pub mod watch;
 
 pub use name_lock::NameLock;
 

@@ -11,15 +11,16 @@ PACKAGES = ["--packages", "requirements.txt"]
 BACKEND = '[build-system]\nrequires = ["uv_build"]\nbuild-backend = "uv_build"\n'
 
 
-def write_wheel(folder, name, code, platform="any"):
+def write_wheel(folder, name, code, platform="any", version=1):
     """Creates a package with a command of the same name, which calls its function `main`."""
     folder.mkdir(exist_ok=True)
-    with zipfile.ZipFile(folder / f"{name}-1-py3-none-{platform}.whl", "w") as wheel:
+    with zipfile.ZipFile(folder / f"{name}-{version}-py3-none-{platform}.whl", "w") as wheel:
         wheel.writestr(f"{name}.py", code)
-        wheel.writestr(f"{name}-1.dist-info/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: 1\n")
-        wheel.writestr(f"{name}-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
-        wheel.writestr(f"{name}-1.dist-info/entry_points.txt", f"[console_scripts]\n{name} = {name}:main\n")
-        wheel.writestr(f"{name}-1.dist-info/RECORD", "")
+        info = f"{name}-{version}.dist-info"
+        wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n")
+        wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
+        wheel.writestr(f"{info}/entry_points.txt", f"[console_scripts]\n{name} = {name}:main\n")
+        wheel.writestr(f"{info}/RECORD", "")
 
 
 @pytest.fixture
@@ -80,6 +81,28 @@ def test_a_second_clone_installs_nothing(mira):
     second = mira.job("--rm", "--packages", "clone/requirements.txt", "--", "greet")
     assert output_of(second) == "hello"
     assert "installing" not in second.stderr
+
+
+def test_a_repeated_job_has_the_recorded_versions_where_they_fit_and_later_jobs_do_not(mira):
+    write_wheel(mira.folder / "wheels", "farewell", "def main(): print('bye')")
+    mira.write("requirements.txt", "--no-index\n--find-links wheels\ngreet\nfarewell\n")
+    output_of(mira.job(*PACKAGES, "--", "greet; farewell"))
+    mira.write("record.json", mira("job", "show", "--json", "app"))
+    mira("delete", "--wait", "app")
+    for name in ["greet", "farewell"]:
+        write_wheel(mira.folder / "wheels", name, "def main(): print('new')", version=2)
+
+    def rerun():
+        # A cluster reports no digest of the image, which would count as a difference.
+        output = mira("job", "rerun", "record.json", "--force", "--name", "app")
+        mira("delete", "--wait", "app")
+        return output.split()
+
+    mira("cache", "--free")
+    assert rerun() == ["hello", "bye"]
+    assert output_of(mira.job("--rm", *PACKAGES, "--", "greet; farewell")).split() == ["new", "new"]
+    mira.write("requirements.txt", "--no-index\n--find-links wheels\ngreet\nfarewell>1\n")
+    assert rerun() == ["hello", "new"]
 
 
 @pytest.mark.servers

@@ -17,7 +17,7 @@ use daemon_library::{Library, PublishedFile};
 use daemon_schema::InputVersion;
 use futures::{TryStreamExt as _, stream::BoxStream};
 use kernel::{Digest, IntentId};
-use layout::{digest_text, symlink_text};
+use layout::{digest_text, name_text, symlink_text};
 use orchestrator::{
     intent::Worker,
     messages::{ExecutorReport, Gathered},
@@ -137,7 +137,7 @@ pub(crate) async fn describe_gathered(
             results.extend(spawn_blocking(move || file_digests(&path, &salt)).await??);
         } else {
             let entries = spawn_blocking(move || worker::archive::entries(&path)).await??;
-            own.extend(entries.iter().map(|(name, _)| name.to_string_lossy().into_owned()));
+            own.extend(entries.iter().map(|(name, _)| name_text(name)));
         }
     }
     version.files.retain(|name, _| own.contains(name));
@@ -153,7 +153,7 @@ fn file_digests(archive: &Path, salt: &str) -> anyhow::Result<BTreeMap<String, S
             Kind::Symlink(target) => symlink_text(target),
             Kind::Folder | Kind::HardLink(_) | Kind::Special | Kind::Outside => return anyhow::Ok(()),
         };
-        digests.insert(entry.path.to_string_lossy().into_owned(), text);
+        digests.insert(name_text(&entry.path), text);
         Ok(())
     })?;
     Ok(digests)

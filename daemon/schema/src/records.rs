@@ -123,8 +123,14 @@ pub struct JobOrigin {
 pub struct RecordedPackages {
     /// The file that lists them.
     pub file: String,
-    /// The version of each package.
+    /// The version of each Python package.
     pub versions: BTreeMap<String, String>,
+    /// The version of each conda package; left out if none is known.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub conda: BTreeMap<String, String>,
+    /// Whether some were made from local files that aren't the job's input, so that only the commit describes those; left out if not.
+    #[serde(rename = "fromUnsentFiles", default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_unsent_files: bool,
 }
 
 /// A local folder or file that a job has mounted.

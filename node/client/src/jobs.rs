@@ -8,7 +8,7 @@
 //! | `mounts.rs`, `packages.rs`, `tools.rs` | its mounts; the packages of its project; the usual programs of a shell |
 //! | `after.rs` | the jobs that a job waits for |
 //! | `scattering.rs` | the files that only single tasks get |
-//! | `record.rs`, `repetition.rs` | describes a job for its record; reads a record as a job to run again |
+//! | `record.rs`, `commit.rs`, `repetition.rs` | describes a job for its record; finds its commit; reads a record as a job to run again |
 //! | `follow.rs`, `stored.rs` | follows a job to its end; finds lost results |
 //! | `unpacking.rs`, `results.rs` | reads results; writes their files where [`layout`] says |
 //! | `output.rs`, `transcript.rs` | passes each byte of output on once; compares the output of repeated runs |
@@ -17,6 +17,7 @@
 pub mod after;
 mod claim;
 mod columns;
+mod commit;
 pub mod defaults;
 pub mod follow;
 pub mod input;

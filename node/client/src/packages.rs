@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, anyhow, bail};
 use daemon_schema::{Architectures, FolderParts, JobOrigin, RecordedPackages, SubmitBody};
 use orchestrator::intent::{GpuFilters, Intent, PACKAGES_FOLDER, Workload};
-use packages::{Error, Event, Installation, Installer, PROFILE, Record, SentFolder, Source, Target};
+use packages::{Error, Event, Installation, Installer, PROFILE, Record, SentFolder, Source, Target, Versions};
 use rear_proto::pod::{Mount, Value, Variable, Volume, VolumeSource};
 use tokio::task::block_in_place;
 
@@ -44,6 +44,8 @@ pub struct Packages {
     pub sent: Vec<SentFolder>,
     /// Their path in the container. Only those at [`PACKAGES_FOLDER`] are activated.
     pub place: String,
+    /// The versions that a repeated job had.
+    pub recorded: Option<Versions>,
 }
 
 /// Packages that are in the library.
@@ -68,6 +70,7 @@ impl Packages {
             is_built_in: false,
             sent,
             place: place.to_owned(),
+            recorded: None,
         })
     }
 
@@ -79,15 +82,22 @@ impl Packages {
         Ok(packages)
     }
 
+    /// Asks for the versions that an earlier job had in the same place.
+    pub(crate) fn repeat(&mut self, earlier: &JobOrigin) {
+        if let Some(RecordedPackages { versions, conda, .. }) = earlier.packages.get(&self.place) {
+            self.recorded = Some(Versions { python: versions.clone(), conda: conda.clone() });
+        }
+    }
+
     /// Installs the packages unless that has been done, and stores them in the library.
     pub async fn prepare(self, client: &Client, intent: &Intent, note: impl Fn(&str)) -> anyhow::Result<Environment> {
-        let Self { mut source, image, is_required, is_built_in, sent, place } = self;
+        let Self { mut source, image, is_required, is_built_in, sent, place, recorded } = self;
         source.tool.shows_progress = !is_built_in && client.reporter.is_watched();
         let architecture = choose_architecture(client, intent).await?;
         let has_gpu = intent.workloads.iter().any(|component| !component.workload.resources.gpu.is_zero());
         let is_native = system::IS_LINUX && architecture == system::architecture();
         let python = image.as_deref().and_then(python_of_image);
-        let target = Target { architecture, is_native, has_gpu, python, sent, place };
+        let target = Target { architecture, is_native, has_gpu, python, sent, place, recorded };
 
         let cache = packing::cache_folder().context("cannot find your cache folder: set HOME")?.join("packages");
         let hint = if is_required { "" } else { "; pass --no-packages to run without them" };
@@ -96,6 +106,18 @@ impl Packages {
             Event::Reusing if is_built_in => {}
             Event::Reusing => note(&format!("using the packages of {shown}{hint}")),
             Event::Installing => note(&format!("installing the packages of {shown} with {}{hint}", tool.name)),
+            Event::InstallingRecorded => {
+                note(&format!("installing the packages of {shown} with {}, in their recorded versions", tool.name));
+            }
+            Event::NotAsRecorded(None) => {
+                note(&format!(
+                    "{shown} needs packages or versions that the record lacks, or some are no longer available"
+                ));
+            }
+            Event::NotAsRecorded(Some(error)) => {
+                report_output(client, error);
+                note(&format!("the recorded versions don't fit {shown} or can't be installed, so it has current ones"));
+            }
             Event::ProjectLeftOut(error) => {
                 report_output(client, error);
                 note(&format!("cannot build the package in pyproject.toml, so the job only has those of {shown}"));
@@ -125,11 +147,13 @@ impl Packages {
             }
         }
         let reference = store(client, &installation).await?;
+        let Versions { python, conda } = installation.versions();
+        let from_unsent_files = installation.has_unsent_sources(&target);
         Ok(Environment {
             reference,
             target,
             gpu_filters,
-            recorded: RecordedPackages { file: portable(Path::new(shown)), versions: installation.versions() },
+            recorded: RecordedPackages { file: portable(Path::new(shown)), versions: python, conda, from_unsent_files },
             folder: installation.record.folder.clone(),
             record: installation.record,
         })

@@ -55,7 +55,7 @@ impl Submission {
         let draft = match self.request {
             Request::Job(job) => Box::pin(job.draft(node)).await?,
             Request::Rerun(rerun) => Box::pin(rerun.draft(node, user)).await?,
-            Request::Document(document) => document.draft(),
+            Request::Document(document) => document.draft()?,
         };
         Box::pin(Plan::new(draft, self.options, user)).await
     }

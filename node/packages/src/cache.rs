@@ -2,6 +2,8 @@
 //!
 //! A changed source is installed afresh at the same path. Its files then equal the earlier ones, so most parts of the packed folder
 //! stay the same, and aren't sent again. Two clones of a project share an installation.
+//!
+//! Recorded versions are installed in a slot of their own, and under a key that only the same record finds.
 
 use std::{
     collections::BTreeMap,
@@ -24,12 +26,14 @@ use crate::{
     target::Target,
     tool::{Installed, Installer},
     usage::{self, RECORD},
+    used::UsedFiles,
+    versions::Versions,
 };
 
 /// The file in an installation that keeps its programs on the `PATH` of a login shell.
 pub const PROFILE: &str = ".profile.sh";
 /// Raise this to discard the installations of earlier versions.
-const LAYOUT: u32 = 3;
+const LAYOUT: u32 = 4;
 
 /// The place of an installation, which no other command uses meanwhile.
 pub(crate) struct Slot {
@@ -55,6 +59,8 @@ pub struct Record {
     pub python: Option<String>,
     pub gpu: GpuNeeds,
     pub(crate) local: Vec<LocalPackage>,
+    pub(crate) used: UsedFiles,
+    pub(crate) versions: Versions,
 }
 
 impl Slot {
@@ -67,7 +73,8 @@ impl Slot {
         let has_gpu = target.has_gpu && installer != Installer::Uv;
         let python = target.python.as_ref().filter(|_| installer == Installer::Uv);
         let variant = format!("{LAYOUT} {} {} {has_gpu}", target.architecture, target.place);
-        let name = format!("{variant} {python:?} {}", source.folder().display());
+        let is_pinned = target.recorded.is_some();
+        let name = format!("{variant} {python:?} {is_pinned} {}", source.folder().display());
         let id = digest_of([source.file.as_os_str().as_bytes(), name.as_bytes()]).to_string();
         let home = root.join(&id[..16]);
 
@@ -86,7 +93,14 @@ impl Slot {
 
     /// Returns an installation of these inputs, and a lock on it if it is another project's.
     pub(crate) fn find(&self, inputs: Digest, target: &Target) -> Option<(Record, Option<File>)> {
-        let read = |home: &Path| read_record(home).filter(|record| record.inputs == inputs && record.folder.is_dir());
+        let Some(recorded) = &target.recorded else { return self.find_key(inputs, target) };
+        let usual = self.find_key(inputs, target).filter(|(record, _)| recorded.include(&record.versions));
+        usual.or_else(|| self.find_key(with_pins(inputs, target), target))
+    }
+
+    fn find_key(&self, key: Digest, target: &Target) -> Option<(Record, Option<File>)> {
+        let is_current = |record: &Record| record.inputs == key && record.folder.is_dir() && record.used.are_current();
+        let read = |home: &Path| read_record(home).filter(is_current);
         if let Some(own) = read(&self.home) {
             return own.local.iter().all(|package| package.is_current(target)).then_some((own, None));
         }
@@ -113,6 +127,7 @@ impl Slot {
         inputs: Digest,
         install: impl FnOnce(&Path) -> Result<Installed, Error>,
     ) -> Result<Record, Error> {
+        let inputs = with_pins(inputs, target);
         remove(&self.home).map_err(Error::file("remove", &self.home))?;
         fs::create_dir(&self.home)?;
         let project = source.folder().file_name().unwrap_or_default().to_string_lossy();
@@ -138,9 +153,10 @@ fn finish(
     inputs: Digest,
     began: SystemTime,
 ) -> Result<Record, Error> {
-    let Installed { prefix, mut variables, python, paths: further_paths } = installed;
+    let Installed { prefix, mut variables, python, paths: further_paths, used } = installed;
     let local = LocalPackage::take_all(&folder, source.folder(), target)?;
     let gpu = GpuNeeds::of(&folder);
+    let versions = Versions::of(&folder);
     // The addresses of conda's packages may contain tokens.
     let metadata = folder.join("conda-meta");
     if metadata.exists() {
@@ -167,7 +183,14 @@ fn finish(
         // Plain images have no locale, in which R and others garble text.
         variables.entry("LANG".to_owned()).or_insert_with(|| "C.UTF-8".to_owned());
     }
-    Ok(Record { inputs, source: source.file.clone(), folder, variables, python, gpu, local })
+    Ok(Record { inputs, source: source.file.clone(), folder, variables, python, gpu, local, used, versions })
+}
+
+/// Returns the key under which an installation of these inputs is stored.
+fn with_pins(inputs: Digest, target: &Target) -> Digest {
+    let Some(recorded) = &target.recorded else { return inputs };
+    let [python, conda] = [recorded.python_pins(), recorded.conda_pins()].map(|pins| pins.join(" "));
+    digest_of([&inputs.0[..], python.as_bytes(), conda.as_bytes()])
 }
 
 fn read_record(home: &Path) -> Option<Record> {

@@ -1,27 +1,31 @@
 //! Installs a conda environment with micromamba, mamba or conda, and finds the variables that activate it.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     env, fs, io,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
 use serde_json::Value;
+use url::Url;
 
 use crate::{
     error::Error,
-    local::read_json,
+    local::{entries, path_of_url, read_json},
     platform, project,
     source::{self, Format, Source},
     target::{GLIBC, Target},
     tool::{self, Installed, Installer, Tool},
+    used::{self, UsedFiles},
     uv,
 };
 
 /// What the solver should assume about the provider, unless the user says otherwise. Drivers for a newer CUDA run this one too.
 const CUDA: &str = "12.9";
 const LINUX: &str = "5.10";
+
+const PIP_PINS: &str = "PIP_CONSTRAINT";
 
 /// Runs the scripts that `conda activate` runs, and prints the variables.
 const ACTIVATION: &str = r#"for script in "$CONDA_PREFIX"/etc/conda/activate.d/*.sh; do
@@ -72,6 +76,8 @@ pub(crate) fn install(source: &Source, target: &Target, prefix: &Path) -> Result
     command.env("CONDA_SUBDIR", platform::conda_name(target)?);
     // The environment stays out of `conda env list`, and its pip ignores what the user has installed in her home folder.
     command.env("CONDA_REGISTER_ENVS", "false").env("MAMBA_REGISTER_ENVS", "false").env("PYTHONNOUSERSITE", "1");
+    let pins = pins(target, prefix)?;
+    command.envs(&pins);
     let created = source.tool.run(describe_machine(&mut command, target));
     // These would also explain a failure.
     platform::check_builds(prefix, target)?;
@@ -80,13 +86,45 @@ pub(crate) fn install(source: &Source, target: &Target, prefix: &Path) -> Result
 
     let mut paths = Vec::new();
     if !pip_arguments.is_empty() {
+        pip_arguments.extend(pins.get(PIP_PINS).map(|url| format!("--constraint={url}")));
         paths.push(add_with_uv(source, target, prefix, &pip_arguments)?);
     }
+    let mut used = Some(BTreeSet::new());
     if source.post_deploy_script().exists() {
-        post_deploy(source, target, prefix)?;
+        used = post_deploy(source, target, prefix, &pins)?;
+    }
+    if let Some(used) = &mut used {
+        used.extend(local_repositories(source));
     }
     let variables = activate(prefix, target)?;
-    Ok(Installed { prefix: prefix.to_owned(), variables, python: None, paths })
+    Ok(Installed { prefix: prefix.to_owned(), variables, python: None, paths, used: UsedFiles::new(used) })
+}
+
+/// Returns the variables that keep conda's tools, pip and uv to the recorded versions. They add no package to the environment.
+fn pins(target: &Target, prefix: &Path) -> Result<BTreeMap<&'static str, String>, Error> {
+    let Some(recorded) = &target.recorded else { return Ok(BTreeMap::new()) };
+    let file = prefix.with_file_name("recorded-versions.txt");
+    fs::write(&file, recorded.python_pins().join("\n"))?;
+    // A path would be split at its spaces.
+    let url = Url::from_file_path(&file).map_err(|()| io::Error::from(io::ErrorKind::InvalidFilename))?;
+
+    let mut variables = BTreeMap::from([(PIP_PINS, url.to_string()), ("UV_CONSTRAINT", url.to_string())]);
+    let conda = recorded.conda_pins();
+    if !conda.is_empty() {
+        variables.extend([("CONDA_PINNED_PACKAGES", conda.join("&")), ("MAMBA_PINNED_PACKAGES", conda.join(","))]);
+    }
+    Ok(variables)
+}
+
+/// Returns the channels and pip's indexes that are folders of this machine, with the folders in them, which hold the packages.
+fn local_repositories(source: &Source) -> Vec<PathBuf> {
+    let document: Value = serde_saphyr::from_str(&project::read(&source.file).unwrap_or_default()).unwrap_or_default();
+    let channels = document["channels"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let mut folders = source::local_indexes(&source.file);
+    folders.extend(channels.map(|channel| path_of_url(channel).unwrap_or_else(|| source.folder().join(channel))));
+    folders.extend(Vec::from_iter(folders.iter().flat_map(|folder| entries(folder))));
+    folders.retain(|folder| folder.is_dir());
+    folders
 }
 
 /// Adds Python packages to an environment whose own Python can't run on this machine. Returns the interpreter that their scripts
@@ -103,8 +141,13 @@ pub(crate) fn add_with_uv(
     Ok((interpreter, Path::new(&target.place).join("bin/python")))
 }
 
-/// Runs the script that completes an environment.
-fn post_deploy(source: &Source, target: &Target, prefix: &Path) -> Result<(), Error> {
+/// Runs the script that completes an environment. Returns the paths in the project that it has opened, unless those are unknown.
+fn post_deploy(
+    source: &Source,
+    target: &Target,
+    prefix: &Path,
+    pins: &BTreeMap<&str, String>,
+) -> Result<Option<BTreeSet<PathBuf>>, Error> {
     if !target.is_native {
         return Err(Error::ForeignPostDeploy);
     }
@@ -113,7 +156,12 @@ fn post_deploy(source: &Source, target: &Target, prefix: &Path) -> Result<(), Er
     bash.name = "its post-deploy script";
     bash.shows_progress = source.tool.shows_progress;
     let mut command = bash.command(source.folder());
-    bash.run(command.arg("-e").arg(source.post_deploy_script()).envs(activate(prefix, target)?))
+    command.arg("-e").arg(source.post_deploy_script()).envs(activate(prefix, target)?).envs(pins);
+
+    let mut folders = vec![source.project()];
+    folders.extend(target.sent.iter().map(|sent| sent.root.clone()));
+    let (ran, opened) = used::opened_during(folders, || bash.run(&mut command));
+    ran.map(|()| opened)
 }
 
 /// Keeps the solver from choosing packages by this machine's processor, C library and GPU.

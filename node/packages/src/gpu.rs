@@ -9,10 +9,10 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::local::versions;
+use crate::versions::Versions;
 
-/// The packages that have the version of the CUDA runtime: PyPI's, whose name may end in `_cu12`, and conda's.
-const RUNTIMES: [&str; 4] = ["nvidia_cuda_runtime", "cuda-cudart", "cuda-version", "cudatoolkit"];
+/// The packages that have the version of the CUDA runtime: PyPI's, whose name may end in `-cu12`, and conda's.
+const RUNTIMES: [&str; 4] = ["nvidia-cuda-runtime", "cuda-cudart", "cuda-version", "cudatoolkit"];
 /// Releases of CUDA, the newest first, and what they need up to the next one in this list. The drivers are those of NVIDIA's guide
 /// to minor version compatibility. A release has no code for later cards, and PyTorch's builds for 12.8 have none for Pascal.
 const RELEASES: [(&[u32], &str); 6] = [
@@ -38,13 +38,14 @@ impl GpuNeeds {
     /// Reads the names and versions of the packages in an environment.
     pub(crate) fn of(environment: &Path) -> Self {
         let mut needs = Self::default();
-        for (name, version) in versions(environment) {
+        let Versions { python, conda } = Versions::of(environment);
+        for (name, version) in python.into_iter().chain(conda) {
             let is_runtime = RUNTIMES.iter().any(|runtime| name.starts_with(runtime));
             if is_runtime && version.parse().ok() > needs.cuda {
                 needs.cuda = version.parse().ok();
             }
             needs.has_rocm |= version.contains("+rocm");
-            needs.needs_compiler |= name.split('_').any(|word| word == "triton");
+            needs.needs_compiler |= name.split('-').any(|word| word == "triton");
         }
         needs
     }

@@ -1,7 +1,6 @@
 //! Provides the packages of a source: from the cache where that has what the tool would install, and otherwise afresh.
 
 use std::{
-    collections::BTreeMap,
     fs::File,
     path::{Path, PathBuf},
     time::SystemTime,
@@ -22,6 +21,7 @@ use crate::{
     target::Target,
     tool::Installer,
     uv::{self, Freshness, Uv},
+    versions::Versions,
 };
 
 /// The first release that has all the options that we pass. It is only asked for after a failure, which it would explain.
@@ -33,6 +33,8 @@ pub struct Installation {
     /// The files of the packages that were built from folders of this machine, which complete those of the record. They are kept
     /// apart, so that an edit needs no new installation of the others.
     pub built: Option<TempDir>,
+    /// The folders that they were built from.
+    projects: Vec<PathBuf>,
     _slot: Slot,
     /// The lock of another project's slot.
     _shared: Option<File>,
@@ -43,6 +45,10 @@ pub struct Installation {
 pub enum Event<'a> {
     Reusing,
     Installing,
+    /// The installation is to have the recorded versions.
+    InstallingRecorded,
+    /// It has other versions or packages than the record, with the error if the recorded ones couldn't be installed.
+    NotAsRecorded(Option<&'a Error>),
     /// The project's own package can't be built, and its list of requirements doesn't ask for it.
     ProjectLeftOut(&'a Error),
     /// An editable package is read from this folder, which the job lacks.
@@ -57,6 +63,38 @@ impl Installation {
     /// # Errors
     /// If the tool fails, or the packages wouldn't work in the target.
     pub fn prepare(cache: &Path, source: &Source, target: &Target, report: &dyn Fn(Event<'_>)) -> Result<Self, Error> {
+        let usual = Target { recorded: None, ..target.clone() };
+        let Some(mut recorded) = target.recorded.clone().filter(|_| !source.format.is_lock()) else {
+            return Self::provide(cache, source, &usual, report);
+        };
+        if source.format == Format::Conda && recorded.conda.is_empty() {
+            // Only an installation can show which of the record's Python packages come from conda.
+            let current = Self::provide(cache, source, &usual, report)?;
+            if recorded.include(&current.record.versions) {
+                return Ok(current);
+            }
+            recorded.guess_conda(&current.record.versions);
+        }
+
+        let pinned = Target { recorded: Some(recorded), ..usual.clone() };
+        match Self::provide(cache, source, &pinned, report) {
+            Ok(installation) => {
+                let is_equal = target.recorded.iter().all(|all| all.include(&installation.record.versions));
+                if !is_equal {
+                    report(Event::NotAsRecorded(None));
+                }
+                Ok(installation)
+            }
+            Err(error @ Error::ToolFailed { .. }) => {
+                let installation = Self::provide(cache, source, &usual, report)?;
+                report(Event::NotAsRecorded(Some(&error)));
+                Ok(installation)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn provide(cache: &Path, source: &Source, target: &Target, report: &dyn Fn(Event<'_>)) -> Result<Self, Error> {
         let slot = Slot::open(cache, source, target)?;
         let installation = match source.format.installer() {
             Installer::Uv => {
@@ -76,11 +114,19 @@ impl Installation {
         Ok(installation)
     }
 
-    /// Returns the version of each package, by its name as in a list of requirements.
-    pub fn versions(&self) -> BTreeMap<String, String> {
-        let folders = [&*self.record.folder].into_iter().chain(self.built.as_ref().map(TempDir::path));
-        let found = folders.flat_map(local::versions);
-        found.map(|(name, version)| (name.to_lowercase().replace('_', "-"), version)).collect()
+    pub fn versions(&self) -> Versions {
+        let mut versions = self.record.versions.clone();
+        if let Some(built) = &self.built {
+            versions.python.extend(Versions::of(built.path()).python);
+        }
+        versions
+    }
+
+    /// Returns whether it was made from files of this machine that aren't in the folders that the job gets.
+    pub fn has_unsent_sources(&self, target: &Target) -> bool {
+        let is_sent = |path: &Path| target.place_of(path).is_some();
+        let mut packages = self.projects.iter().chain(self.record.local.iter().map(|package| &package.path));
+        !packages.all(|path| is_sent(path)) || !self.record.used.all(is_sent)
     }
 
     fn with_uv(slot: Slot, source: &Source, target: &Target, report: &dyn Fn(Event<'_>)) -> Result<Self, Error> {
@@ -95,7 +141,7 @@ impl Installation {
             plan = uv.plan(Freshness::Usual).or_else(|error| uv.plan(Freshness::Refreshed).map_err(|_| error))?;
             found = slot.find(key(&plan), target);
         }
-        report(if found.is_some() { Event::Reusing } else { Event::Installing });
+        report(if found.is_some() { Event::Reusing } else { installing(target) });
         let (record, shared) = match found {
             Some(found) => found,
             None => (slot.fill(source, target, key(&plan), |folder| uv.install(&plan, folder))?, None),
@@ -118,21 +164,26 @@ impl Installation {
                 report(Event::Copied(&folder));
             }
         }
-        Ok(Self { record, built: built?, _slot: slot, _shared: shared })
+        let projects = plan.projects.iter().filter_map(|project| project.folder.canonicalize().ok()).collect();
+        Ok(Self { record, built: built?, projects, _slot: slot, _shared: shared })
     }
 
-    /// Solving takes conda too long, so the files and settings that it would read decide.
+    /// Solving takes conda too long, so the files and settings that it would read decide, and those that its script has read.
     fn with_conda(slot: Slot, source: &Source, target: &Target, report: &dyn Fn(Event<'_>)) -> Result<Self, Error> {
         let inputs = conda_inputs(&slot, source, target)?;
         let found = slot.find(inputs, target);
-        report(if found.is_some() { Event::Reusing } else { Event::Installing });
+        report(if found.is_some() { Event::Reusing } else { installing(target) });
         let install = if source.format == Format::Pixi { pixi::install } else { conda::install };
         let (record, shared) = match found {
             Some(found) => found,
             None => (slot.fill(source, target, inputs, |folder| install(source, target, folder))?, None),
         };
-        Ok(Self { record, built: None, _slot: slot, _shared: shared })
+        Ok(Self { record, built: None, projects: Vec::new(), _slot: slot, _shared: shared })
     }
+}
+
+const fn installing(target: &Target) -> Event<'static> {
+    if target.recorded.is_some() { Event::InstallingRecorded } else { Event::Installing }
 }
 
 fn conda_inputs(slot: &Slot, source: &Source, target: &Target) -> Result<Digest, Error> {

@@ -9,6 +9,8 @@
 //! | `project.rs` | reads `pyproject.toml` |
 //! | `installation.rs` | decides whether to install them again |
 //! | `target.rs` | what they are installed for |
+//! | `versions.rs` | the versions in an installation, and the pins that repeat them |
+//! | `used.rs` | the files of the project that an installation was made from |
 //! | `cache.rs` | keeps the installations |
 //! | `usage.rs` | lists and removes them |
 //! | `tool.rs` | finds and runs the installers |
@@ -39,8 +41,10 @@ mod source;
 mod target;
 mod tool;
 mod usage;
+mod used;
 mod uv;
 mod venv;
+mod versions;
 
 pub use cache::{PROFILE, Record};
 pub use error::Error;
@@ -50,3 +54,4 @@ pub use source::{Search, Source, pinned_python};
 pub use target::{SentFolder, Target};
 pub use tool::{Installer, Tool};
 pub use usage::Cached;
+pub use versions::Versions;

@@ -142,7 +142,7 @@ pub(crate) fn path_of_url(url: &str) -> Option<PathBuf> {
 }
 
 /// Returns the entries of an environment's `site-packages`.
-fn installed_entries(environment: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+pub(crate) fn installed_entries(environment: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     entries(&environment.join("lib")).flat_map(|python| entries(&python.join("site-packages")))
 }
 
@@ -153,22 +153,6 @@ pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 /// Returns `null` if the file is missing or invalid.
 pub(crate) fn read_json(file: &Path) -> Value {
     serde_json::from_slice(&fs::read(file).unwrap_or_default()).unwrap_or_default()
-}
-
-/// Returns the name and the version of each package in an environment.
-pub(crate) fn versions(environment: &Path) -> Vec<(String, String)> {
-    let sites = entries(&environment.join("lib")).map(|python| python.join("site-packages"));
-    let paths = sites.chain([environment.join("conda-meta")]).flat_map(|folder| entries(&folder));
-    paths.filter_map(|path| name_and_version(&path).map(|(name, version)| (name.into(), version.into()))).collect()
-}
-
-/// Reads `NAME-VERSION.dist-info`, or conda's `NAME-VERSION-BUILD.json`.
-fn name_and_version(path: &Path) -> Option<(&str, &str)> {
-    let file = path.file_name()?.to_str()?;
-    match file.strip_suffix(".dist-info") {
-        Some(package) => package.rsplit_once('-'),
-        None => file.strip_suffix(".json")?.rsplit_once('-')?.0.rsplit_once('-'),
-    }
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use crate::{
     source::Source,
     target::Target,
     tool::{self, Installed, Tool},
+    used::UsedFiles,
 };
 
 const SETTINGS: &str = ".pixi/config.toml";
@@ -95,7 +96,7 @@ pub(crate) fn install(source: &Source, target: &Target, folder: &Path) -> Result
         arguments.extend(from_pypi.iter().map(Package::requirement));
         paths.push(conda::add_with_uv(source, target, folder, &arguments)?);
     }
-    Ok(Installed { prefix, variables, python: None, paths })
+    Ok(Installed { prefix, variables, python: None, paths, used: UsedFiles::none() })
 }
 
 impl Package {

@@ -8,6 +8,7 @@ use std::{
 
 use crate::{
     error::Error,
+    local::path_of_url,
     project::{PYPROJECT, Project, SETUP, read},
     tool::{Installer, Tool},
 };
@@ -102,6 +103,14 @@ impl Format {
         })
     }
 
+    /// Returns whether the file itself decides every version.
+    pub(crate) const fn is_lock(self) -> bool {
+        match self {
+            Self::UvLock | Self::PoetryLock | Self::CondaPins | Self::Pixi => true,
+            Self::Script | Self::Project | Self::Requirements | Self::Conda => false,
+        }
+    }
+
     pub(crate) const fn installer(self) -> Installer {
         match self {
             Self::Script | Self::UvLock | Self::PoetryLock | Self::Project | Self::Requirements => Installer::Uv,
@@ -180,6 +189,14 @@ impl Source {
         &self.folder
     }
 
+    /// Returns the top of its repository, or else the current folder if it is in that, or else its own folder.
+    pub(crate) fn project(&self) -> PathBuf {
+        let mut folders = [self.folder.clone()].into_iter().chain(folders_above(&self.folder));
+        let repository = folders.find(|folder| folder.join(".git").exists());
+        let current = resolved(Path::new("")).ok().filter(|current| self.folder.starts_with(current));
+        repository.or(current).unwrap_or_else(|| self.folder.clone())
+    }
+
     /// Returns the place of the script that runs in a new conda environment, as in Snakemake.
     pub(crate) fn post_deploy_script(&self) -> PathBuf {
         self.file.with_extension("post-deploy.sh")
@@ -236,26 +253,49 @@ pub(crate) fn inline_metadata(script: &str) -> Option<String> {
 /// Returns the contents of a file, and of those that it names with pip's `-r` and `-c`.
 pub(crate) fn with_included_files(file: &Path) -> Result<Vec<Vec<u8>>, Error> {
     let mut contents = vec![fs::read(file).map_err(Error::file("read", file))?];
-    let mut files = vec![file.to_owned()];
-    while let Some(file) = files.pop() {
-        // The installer reports a file that is missing or unreadable.
-        for name in read(&file).unwrap_or_default().lines().filter_map(included_file) {
-            let included = file.parent().unwrap_or(&file).join(name);
-            if contents.len() < MAX_INCLUDED {
-                contents.push(fs::read(&included).unwrap_or_default());
-                files.push(included);
-            }
-        }
-    }
+    // The installer reports a file that is missing or unreadable.
+    contents.extend(included_files(file).iter().map(|included| fs::read(included).unwrap_or_default()));
     Ok(contents)
 }
 
-fn included_file(line: &str) -> Option<&str> {
+/// Returns the folders of this machine in which a file, or one that it includes, tells pip to look for packages.
+pub(crate) fn local_indexes(file: &Path) -> Vec<PathBuf> {
+    let options = ["--find-links", "--index-url", "--extra-index-url", "-f", "-i"];
+    let mut folders = Vec::new();
+    for list in [file.to_owned()].into_iter().chain(included_files(file)) {
+        for value in read(&list).unwrap_or_default().lines().filter_map(|line| value_of(line, &options)) {
+            // pip looks beside the list, and then in its working folder.
+            let places = [list.with_file_name("").join(value), file.with_file_name("").join(value)];
+            folders.extend(path_of_url(&format!("file:{value}")).filter(|_| value.starts_with("//")));
+            folders.extend(places);
+        }
+    }
+    folders.retain(|folder| folder.is_dir());
+    folders
+}
+
+fn included_files(file: &Path) -> Vec<PathBuf> {
+    let options = ["--requirement", "--constraint", "-r", "-c"];
+    let mut found = Vec::new();
+    let mut unread = vec![file.to_owned()];
+    while let Some(file) = unread.pop() {
+        for name in read(&file).unwrap_or_default().lines().filter_map(|line| value_of(line, &options)) {
+            let included = file.parent().unwrap_or(&file).join(name);
+            if found.len() + 1 < MAX_INCLUDED {
+                found.push(included.clone());
+                unread.push(included);
+            }
+        }
+    }
+    found
+}
+
+/// Returns the value in a line that has one of pip's `options`.
+fn value_of<'a>(line: &'a str, options: &[&str]) -> Option<&'a str> {
     // In an `environment.yml`, the line is an item of a list.
     let line = line.split(" #").next()?.trim().trim_start_matches("- ").trim_matches(['"', '\'']);
-    let name =
-        ["--requirement", "--constraint", "-r", "-c"].into_iter().find_map(|option| line.strip_prefix(option))?;
-    Some(name.trim_start_matches([' ', '=']).trim_start_matches("file:"))
+    let value = options.iter().find_map(|option| line.strip_prefix(option))?;
+    Some(value.trim_start_matches([' ', '=']).trim_start_matches("file:"))
 }
 
 #[cfg(test)]
@@ -349,6 +389,16 @@ mod tests {
         for (text, expected) in [("# ours\n3.11.4\n", Some("3.11")), ("cpython@3.9", Some("3.9")), ("system", None)] {
             assert_eq!(pinned_python(folder_with(&[(".python-version", text)]).path()).as_deref(), expected);
         }
+    }
+
+    #[test]
+    fn folders_of_wheels_are_found_in_included_files_too() {
+        let folder = folder_with(&[
+            ("environment.yml", "dependencies:\n- pip:\n  - -r more/a.txt\n  - -i https://example.org/simple\n"),
+            ("more/a.txt", "--find-links=wheels # ours\n"),
+            ("more/wheels/a.whl", ""),
+        ]);
+        assert_eq!(local_indexes(&folder.path().join("environment.yml")), [folder.path().join("more/wheels")]);
     }
 
     #[test]

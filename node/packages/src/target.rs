@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use rear_proto::tasks::JOB_FOLDER;
 
+use crate::versions::Versions;
+
 /// The oldest C library that an image must have: that of Ubuntu 22.04, which is older than Debian 12's.
 pub(crate) const GLIBC: &str = "2.35";
 
@@ -20,6 +22,8 @@ pub struct Target {
     pub sent: Vec<SentFolder>,
     /// The path of the packages in the container.
     pub place: String,
+    /// The versions that an earlier job had, and that this one should get again.
+    pub recorded: Option<Versions>,
 }
 
 /// A folder of this machine that is copied to a job's working folder.

@@ -10,7 +10,7 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-use crate::error::Error;
+use crate::{error::Error, used::UsedFiles};
 
 /// The modification time of the files that an installation generates: 2020-01-01, since ZIP files can't hold the year 1970.
 pub(crate) const FIXED_TIME: u64 = 1_577_836_800;
@@ -45,6 +45,7 @@ pub(crate) struct Installed {
     pub(crate) python: Option<String>,
     /// Further paths of this machine that the files may refer to, and what they mean in the container.
     pub(crate) paths: Vec<(PathBuf, PathBuf)>,
+    pub(crate) used: UsedFiles,
 }
 
 impl Installer {

@@ -9,6 +9,7 @@ use std::{
 };
 
 use tempfile::TempDir;
+use url::Url;
 
 use crate::{
     error::Error,
@@ -20,8 +21,12 @@ use crate::{
     source::{self, Format, Source},
     target::{GLIBC, Target},
     tool::{Installed, Tool},
-    venv,
+    used::UsedFiles,
+    venv, versions,
 };
+
+/// The file with the versions for a repeated job.
+const PINS: &str = "recorded-versions.txt";
 
 /// uv, with the Python and the settings for one source.
 pub(crate) struct Uv<'a> {
@@ -70,10 +75,12 @@ impl<'a> Uv<'a> {
             return Ok(Plan { description, projects, ..Plan::default() });
         }
 
-        let command = self.resolve(freshness)?;
         if self.source.format == Format::UvLock {
-            return self.read_plan(command);
+            return self.read_plan(self.resolve(freshness)?);
         }
+        self.choose_pins(freshness)?;
+        let mut command = self.resolve(freshness)?;
+        command.args(self.pins_option());
         // Offline, uv skips an index that it has never seen, so a new one must count even if it supplies no package.
         let mut indexes = self.resolve(freshness)?;
         indexes.args(["--no-deps", "--emit-index-url", "--emit-find-links", "--emit-build-options"]);
@@ -84,6 +91,29 @@ impl<'a> Uv<'a> {
             plan.description.extend(indexes.lines().filter(|line| line.starts_with("--")));
             Ok(plan)
         })
+    }
+
+    /// Pins each package to its recorded version where that fits the source, and otherwise to the one that uv chooses.
+    fn choose_pins(&self, freshness: Freshness) -> Result<(), Error> {
+        let Some(recorded) = &self.target.recorded else { return Ok(()) };
+        // uv prefers the versions in its output file. As constraints, a single one that no longer fits would fail them all.
+        let file = self.scratch.path().join(PINS);
+        fs::write(&file, recorded.python_pins().join("\n"))?;
+        self.source.tool.read(self.resolve(freshness)?.arg("--output-file").arg(&file))?;
+
+        let chosen = project::read(&file)?;
+        let words = chosen.lines().filter_map(|line| line.split_whitespace().next());
+        let pins =
+            words.filter(|word| word.split_once("==").is_some_and(|(name, version)| versions::is_pin(name, version)));
+        Ok(fs::write(&file, Vec::from_iter(pins).join("\n"))?)
+    }
+
+    /// Returns the option that applies the pins of the latest plan.
+    fn pins_option(&self) -> Option<String> {
+        self.target.recorded.as_ref()?;
+        // uv would split a path at its spaces.
+        let url = Url::from_file_path(self.scratch.path().join(PINS)).ok()?;
+        Some(format!("--constraint={url}"))
     }
 
     fn read_plan(&self, mut command: Command) -> Result<Plan, Error> {
@@ -118,7 +148,7 @@ impl<'a> Uv<'a> {
             let list = self.write_list(&poetry::Lock::read(file)?.requirements(folder)?.0)?;
             command.args(["pip", "install", "--no-deps", "--index-strategy=unsafe-first-match", "-r"]).arg(list);
         } else {
-            command.args(["pip", "install", "--requirement"]).arg(file).args(self.dev_group());
+            command.args(["pip", "install", "--requirement"]).arg(file).args(self.dev_group()).args(self.pins_option());
             command.args(self.own_package().into_iter().flat_map(|name| ["--requirement", name]));
             // uv caches a folder's dependencies separately for each way of installing it.
             command.args(projects.iter().map(|name| format!("--reinstall-package={name}")));
@@ -138,7 +168,7 @@ impl<'a> Uv<'a> {
             ("PYTHONUSERBASE".to_owned(), prefix.display().to_string()),
         ]);
         let python = Some(format!("3.{}", self.minor_version));
-        Ok(Installed { prefix: prefix.to_owned(), variables, python, paths: Vec::new() })
+        Ok(Installed { prefix: prefix.to_owned(), variables, python, paths: Vec::new(), used: UsedFiles::none() })
     }
 
     /// Builds projects afresh, and installs only them in `prefix`. `others` is the installation of their dependencies.

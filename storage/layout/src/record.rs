@@ -37,7 +37,17 @@ pub fn digest_text(digest: Digest, size: u64, salt: &str) -> String {
 
 /// Returns what a record has in place of a digest for a symbolic link.
 pub fn symlink_text(target: &Path) -> String {
-    format!("link:{}", target.display())
+    format!("link:{}", name_text(target))
+}
+
+/// Returns a file's name as a record has it. A byte that isn't UTF-8 becomes an escape such as `\xE4`, so that names stay distinct.
+pub fn name_text(name: &Path) -> String {
+    let mut text = String::new();
+    for chunk in name.as_os_str().as_encoded_bytes().utf8_chunks() {
+        text += &chunk.valid().replace(r"\x", r"\x5Cx");
+        text.extend(chunk.invalid().iter().map(|byte| format!(r"\x{byte:02X}")));
+    }
+    text
 }
 
 /// Returns the values of a job's tasks.
@@ -150,13 +160,23 @@ fn without_defaults(value: Value) -> Value {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use orchestrator::parse;
+    use intent::parse;
 
     use super::*;
 
     fn intent(spec: &Value) -> Intent {
         let file = json!({ "apiVersion": "tombolo/v1", "kind": "Intent", "metadata": { "name": "a" }, "spec": spec });
         parse::parse(&file.to_string()).unwrap().resolve(|path| Err(path.to_owned())).unwrap()
+    }
+
+    #[test]
+    fn different_names_have_different_texts() {
+        let text =
+            |name: &[u8]| name_text(Path::new(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(name)));
+        assert_eq!(text("a/mäller\\b".as_bytes()), "a/mäller\\b");
+        assert_eq!(text(b"m\xe4ller"), r"m\xE4ller");
+        assert_eq!(text(b"m\xfcller"), r"m\xFCller");
+        assert_eq!(text(br"m\xE4ller"), r"m\x5CxE4ller");
     }
 
     #[test]

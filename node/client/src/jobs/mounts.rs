@@ -156,6 +156,11 @@ impl Mounts {
         !self.packages.is_empty()
     }
 
+    /// Asks for the versions of packages that an earlier job had.
+    pub(crate) fn repeat_packages(&mut self, earlier: &JobOrigin) {
+        self.packages.iter_mut().for_each(|packages| packages.repeat(earlier));
+    }
+
     /// Adds the packages to the job, and describes them for its record.
     pub(crate) async fn add_packages(
         &mut self,

@@ -72,7 +72,15 @@ pub(crate) fn search(command: &[String], sources: &Sources) -> anyhow::Result<Op
         anyhow!("{:#}, or pass --no-packages to run without its packages", anyhow::Error::new(error))
     })?;
     let place = PACKAGES_FOLDER.to_owned();
-    Ok(found.map(|source| Packages { source, image: None, is_required: false, is_built_in: false, sent, place }))
+    Ok(found.map(|source| Packages {
+        source,
+        image: None,
+        is_required: false,
+        is_built_in: false,
+        sent,
+        place,
+        recorded: None,
+    }))
 }
 
 /// Returns the folders in which the job's project may be.

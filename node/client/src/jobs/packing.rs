@@ -17,6 +17,7 @@ use worker::{
 };
 
 use super::{
+    commit,
     input::Sources,
     placeholders::{self, sbatch, scripts},
     record, scattering, values,
@@ -31,7 +32,7 @@ use crate::{
         upload::{upload, upload_written},
     },
     read, routes,
-    text::{listed_paths, size},
+    text::{Cell as _, listed_paths, size},
 };
 
 /// The steps in which a job's storage grows with its input.
@@ -53,6 +54,8 @@ pub struct Input {
     pub notes: Vec<String>,
     /// The copy of standard input, once it has been read.
     pub stdin: Option<std::fs::File>,
+    /// The commit of an earlier job that had the same files. Otherwise, Git is asked.
+    pub recorded_commit: Option<String>,
 }
 
 /// An input in the node's library.
@@ -190,7 +193,7 @@ impl Input {
         origin: &mut JobOrigin,
     ) -> anyhow::Result<InputVersion> {
         self.read_stdin(user, origin).await?;
-        self.version(user, base, sources, origin).await
+        Ok(self.version(user, base, sources, origin).await?.0)
     }
 
     async fn read_stdin(&mut self, user: &dyn Reporter, origin: &mut JobOrigin) -> anyhow::Result<()> {
@@ -203,24 +206,36 @@ impl Input {
         Ok(())
     }
 
+    /// Also returns why the commit is missing, if it is.
     async fn version(
         &self,
         user: &dyn Reporter,
         base: &Path,
         sources: &Sources,
         origin: &JobOrigin,
-    ) -> anyhow::Result<InputVersion> {
+    ) -> anyhow::Result<(InputVersion, Option<anyhow::Error>)> {
         let listed = self.listing.iter().flat_map(|listing| &listing.files);
         let sent: Vec<_> = listed.chain(&self.scattered).cloned().collect();
         let files = file_digests::of(user, &sent, &origin.salt).await?;
         // The commit says nothing about a job without any of the user's files.
         let has_files = self.listing.is_some() || !origin.mounts.is_empty();
         let project = sources.project(base);
-        let commit = if has_files { spawn_blocking(move || record::commit(&project, &sent)).await? } else { None };
+        let mut commit = Ok(self.recorded_commit.clone());
+        if has_files && self.recorded_commit.is_none() {
+            commit = spawn_blocking(move || {
+                let files = sent.iter().filter(|file| !file.is_folder);
+                commit::of(&project, &Vec::from_iter(files.map(|file| &*file.path)))
+            })
+            .await?;
+        }
+        let (commit, failure) = match commit {
+            Ok(commit) => (commit, None),
+            Err(error) => (None, Some(error)),
+        };
         // The path of a file also decides its place in the working folder, so it must stay as it is.
         let written = |path: PathBuf| if path.is_dir() { record::portable(&path) } else { path.display().to_string() };
         let sources = sources.paths.iter().map(|path| written(base.join(path))).collect();
-        Ok(InputVersion { version: 0, commit, sources, files, earlier_results: None })
+        Ok((InputVersion { version: 0, commit, sources, files, earlier_results: None }, failure))
     }
 
     /// Tells the user its [`summary`](Self::summary).
@@ -263,7 +278,12 @@ impl Input {
         origin: &mut JobOrigin,
     ) -> anyhow::Result<StoredInput> {
         self.read_stdin(&*client.reporter, origin).await?;
-        let (version, reference) = tokio::try_join!(self.version(&Silent, base, sources, origin), self.store(client))?;
+        let ((version, git_failure), reference) =
+            tokio::try_join!(self.version(&Silent, base, sources, origin), self.store(client))?;
+        if let Some(error) = git_failure {
+            client
+                .job_note(job, &format!("the job gets no TOMBOLO_COMMIT, and its record no commit: {error:#}").cell());
+        }
         let stamps = stamps_of(self.listing.iter().flat_map(|listing| &listing.files).chain(&self.scattered));
         warn_of_changes(client, job, &spawn_blocking(move || stamps.changed()).await?);
         Ok(StoredInput { reference, version })

@@ -2,10 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ffi::OsStr,
-    os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
 };
 
 use daemon_schema::{ApiError, InputVersion, JobOrigin, JobRecord, RecordBody, RecordedMount};
@@ -13,15 +10,13 @@ use kernel::{IntentId, Key};
 use layout::value_digest;
 use orchestrator::intent::Intent;
 
+use super::commit;
 use crate::{
     Client, Reporter,
     events::{Event, Silent},
-    packing::{file_digests, listing::File, mount::LocalMount},
+    packing::{file_digests, mount::LocalMount},
     routes,
 };
-
-/// Follows a commit if there were uncommitted changes, as in `git describe --dirty`.
-const DIRTY: &str = "-dirty";
 
 /// Returns the start of a new job's description.
 pub fn new_origin(program: String, each: Vec<String>, variables: BTreeMap<String, String>) -> JobOrigin {
@@ -74,30 +69,6 @@ pub fn portable(path: &Path) -> String {
     if inside.is_empty() { ".".to_owned() } else { inside.display().to_string() }
 }
 
-/// Returns the commit of the repository that has a folder. A file that Git neither tracks nor ignores only makes it dirty if it is
-/// `sent`, so that earlier results don't.
-pub(super) fn commit(folder: &Path, sent: &[File]) -> Option<String> {
-    let found = git(folder, &["rev-parse", "HEAD", "--show-toplevel"])?;
-    let mut lines = found.strip_suffix(b"\n")?.splitn(2, |byte| *byte == b'\n');
-    let commit = String::from_utf8_lossy(lines.next()?);
-    let top = PathBuf::from(OsStr::from_bytes(lines.next()?));
-
-    let changes = git(&top, &["status", "--porcelain", "-z", "--untracked-files=no"])?;
-    let untracked = git(&top, &["ls-files", "-z", "--others", "--exclude-standard"])?;
-    let untracked: BTreeSet<_> =
-        untracked.split(|byte| *byte == 0).map(|name| top.join(OsStr::from_bytes(name))).collect();
-    let is_dirty = !changes.is_empty() || sent.iter().any(|file| !file.is_folder && untracked.contains(&file.path));
-    Some(format!("{commit}{}", if is_dirty { DIRTY } else { "" }))
-}
-
-fn git(folder: &Path, arguments: &[&str]) -> Option<Vec<u8>> {
-    let mut command = Command::new("git");
-    // A repository's settings can name a program that watches its files.
-    command.args(["--no-optional-locks", "-c", "core.fsmonitor=false"]).args(arguments).current_dir(folder);
-    let output = command.stdin(Stdio::null()).output().ok()?;
-    output.status.success().then_some(output.stdout)
-}
-
 /// Completes the record of a job that has just been submitted or retried. The job runs even if that fails.
 pub async fn send(client: &Client, id: IntentId, name: &str, body: &RecordBody) {
     if let Err(error) = client.put(routes::update_record(id), body).await {
@@ -123,20 +94,18 @@ pub async fn find(client: &Client, name: &str) -> anyhow::Result<JobRecord> {
 pub fn origin_differences(recorded: &JobOrigin, now: &JobOrigin) -> Vec<String> {
     let mut lines = Vec::new();
     for (_, then, now) in pairs(&recorded.packages, &now.packages) {
-        let [then, now] = [then, now].map(|packages| packages.cloned().unwrap_or_default().versions);
-        for (name, then, now) in pairs(&then, &now) {
-            lines.push(match (then, now) {
-                (Some(then), Some(now)) => format!("the package {name} is {now}, but was {then}"),
-                (Some(then), None) => format!("the package {name} {then} is missing"),
-                (None, _) => format!("the package {name} is new"),
-            });
+        let [then, now] = [then, now].map(|packages| packages.cloned().unwrap_or_default());
+        lines.extend(version_differences("package", &then.versions, &now.versions));
+        // Some records only have the Python packages of a conda environment.
+        if !then.conda.is_empty() {
+            lines.extend(version_differences("conda package", &then.conda, &now.conda));
         }
     }
     for (target, then, now) in pairs(&recorded.mounts, &now.mounts) {
         let [then, now] = [then, now].map(|mount| mount.cloned().unwrap_or_default().files);
         for (name, then, now) in pairs(&then, &now) {
             let path: PathBuf = Path::new(target).join(name).components().collect();
-            lines.push(format!("the mounted file {} {}", path.display(), change(then, now)));
+            lines.push(format!("the mounted file {} {}", path.display(), file_change(name, then, now)));
         }
     }
     if recorded.stdin != now.stdin {
@@ -153,19 +122,34 @@ pub fn origin_differences(recorded: &JobOrigin, now: &JobOrigin) -> Vec<String> 
     lines
 }
 
-/// Does the same for the commit and the files of the working folder.
+fn version_differences(kind: &str, then: &BTreeMap<String, String>, now: &BTreeMap<String, String>) -> Vec<String> {
+    let lines = pairs(then, now).map(|(name, then, now)| match (then, now) {
+        (Some(then), Some(now)) => format!("the {kind} {name} is {now}, but was {then}"),
+        (Some(then), None) => format!("the {kind} {name} {then} is missing"),
+        (None, _) => format!("the {kind} {name} is new"),
+    });
+    lines.collect()
+}
+
+/// Returns a sentence about each file of the working folder that isn't as it was recorded.
 pub fn input_differences(recorded: &InputVersion, now: &InputVersion) -> Vec<String> {
-    let mut lines = Vec::new();
-    // The files show whether the uncommitted changes are the same.
-    let [then, current] =
-        [recorded, now].map(|input| input.commit.as_ref().map_or("unknown", |commit| commit.trim_end_matches(DIRTY)));
-    if recorded.commit.is_some() && then != current {
-        lines.push(format!("the commit is {current}, but was {then}"));
+    let changed = pairs(&recorded.files, &now.files);
+    changed.map(|(name, then, now)| format!("the file {name} {}", file_change(name, then, now))).collect()
+}
+
+/// Returns a sentence about the commit, unless it is the recorded one. The files show whether uncommitted changes are the same.
+pub fn commit_difference(recorded: &InputVersion, now: &InputVersion) -> Option<String> {
+    let then = commit::hash(recorded.commit.as_ref()?);
+    let current = now.commit.as_deref().map_or("unknown", commit::hash);
+    (then != current).then(|| format!("the commit is {current}, but was {then}"))
+}
+
+fn file_change(name: &str, then: Option<&String>, now: Option<&String>) -> &'static str {
+    // In some records, this character stands for any bytes that aren't UTF-8, so that one name may stand for several files.
+    if now.is_none() && name.contains(char::REPLACEMENT_CHARACTER) {
+        return "can't be compared, because the record lacks its exact name";
     }
-    for (name, then, now) in pairs(&recorded.files, &now.files) {
-        lines.push(format!("the file {name} {}", change(then, now)));
-    }
-    lines
+    change(then, now)
 }
 
 /// Returns the keys whose values differ, with both values.

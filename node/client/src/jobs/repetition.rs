@@ -1,14 +1,15 @@
 //! Reads a record as a job to run again. Anybody may have written it, so it only gets to name paths in the user's project.
 
+mod file;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::{Component, Path},
 };
 
 use anyhow::{Context as _, bail, ensure};
 use daemon_schema::{InputVersion, JobOrigin, JobRecord, TaskRuns};
-use layout::{Destinations, UNNAMED_LOGIN, hidden_names, recorded_values, restore, value_digest};
+use layout::{Destinations, UNNAMED_LOGIN, hidden_names, name_text, recorded_values, restore, value_digest};
 use orchestrator::{
     intent::{Intent, LocalBuild, MAX_SLOTS, Out, OutKind, PACKAGES_FOLDER, Worker},
     parse::{self, Parsed},
@@ -18,7 +19,8 @@ use serde_json::json;
 use system::home;
 use worker::values::Values;
 
-use super::{Selection, claim::RERUNS, input::Sources, record};
+pub use self::file::{OMITTED, read_file};
+use super::{Selection, claim::RERUNS, commit, input::Sources, record};
 use crate::{packing::listing::Listing, text::listed};
 
 /// A recorded job, or one of its tasks.
@@ -55,24 +57,6 @@ pub enum RecordedImage<'a> {
     Unused,
 }
 
-/// Reads a file with a record, or with the output of `job show --json`.
-pub fn read_file(path: &Path) -> anyhow::Result<JobRecord> {
-    let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    if let Ok(shown) = serde_json::from_str::<serde_json::Value>(&text)
-        && let Ok(record) = crate::read(&shown["record"])
-    {
-        return Ok(record);
-    }
-    // The default limits are too low for the files of a large input. A text without aliases has fewer values than bytes.
-    let options = serde_saphyr::options! {
-        with_snippet: false,
-        strict_booleans: true,
-        budget: serde_saphyr::budget! { max_nodes: text.len(), max_events: 2 * text.len(), },
-    };
-    serde_saphyr::from_str_with_options(&text, options)
-        .with_context(|| format!("{} is not the record of a job", path.display()))
-}
-
 /// Fails unless a path of a record is in the current folder, and isn't hidden. The user can name any other with `option`.
 pub fn check_in_project(path: &Path, option: &str) -> anyhow::Result<()> {
     let shown = path.display();
@@ -99,7 +83,10 @@ fn is_plain(path: &Path) -> bool {
 impl Repetition {
     pub fn new(record: JobRecord, task: Option<u32>) -> anyhow::Result<Self> {
         let Some(origin) = record.status.origin.clone().filter(|_| !record.status.inputs.is_empty()) else {
-            bail!("the record doesn't say where the job's files came from: start it again as you did the first time");
+            bail!(
+                "the record doesn't say where the job's files came from: use a complete copy if it is cut off, or else \
+                 start the job again as you did the first time"
+            );
         };
         ensure!(
             !record.spec.to_string().contains(UNNAMED_LOGIN),
@@ -293,12 +280,34 @@ impl Repetition {
             let is_in_results = folders.iter().any(|folder| file.path.starts_with(folder));
             let is_own_result =
                 is_in_results || matches_out && !file.is_folder || own_file.as_ref() == Some(&file.path);
-            let is_result = is_own_result || earlier.contains(&*file.name);
-            !is_result || recorded.contains(&*file.name)
+            let name = name_text(&file.name);
+            let is_result = is_own_result || earlier.contains(Path::new(&name));
+            !is_result || recorded.contains(Path::new(&name))
         });
     }
 
-    /// Returns a sentence about each difference between the record and what a new job would get.
+    /// Returns a sentence about each commit of the tasks that isn't that of `input`.
+    pub fn commit_differences(&self, input: &InputVersion) -> Vec<String> {
+        let lines = self.inputs().into_iter().filter_map(|recorded| record::commit_difference(recorded, input));
+        Vec::from_iter(lines.collect::<BTreeSet<_>>())
+    }
+
+    /// Returns whether the record ends as that of `input` would if it had lost its last lines.
+    pub fn may_be_cut_off(&self, input: &InputVersion) -> bool {
+        let Some(last) = self.record.status.inputs.last() else { return false };
+        last.files.len() < input.files.len() && input.files.iter().take(last.files.len()).eq(&last.files)
+    }
+
+    /// Returns the commit of the tasks' latest input, unless the record has something else in its place.
+    pub fn commit(&self) -> Option<&str> {
+        let recorded = self.inputs().pop()?.commit.as_deref()?;
+        let hash = commit::hash(recorded);
+        // Git's hashes are SHA-1 or SHA-256.
+        let is_hash = matches!(hash.len(), 40 | 64) && hash.bytes().all(|digit| digit.is_ascii_hexdigit());
+        is_hash.then_some(recorded)
+    }
+
+    /// Returns a sentence about each difference between the record and what a new job would get, except for the commit.
     pub fn differences(&self, origin: &JobOrigin, input: &InputVersion) -> Vec<String> {
         let mut lines = record::origin_differences(&self.origin, origin);
         lines.extend(self.changed_secrets.iter().map(|name| format!("the hidden value {name} has changed")));

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Digest;
-use layout::{digest_text, symlink_text};
+use layout::{digest_text, name_text, symlink_text};
 use tokio::task::spawn_blocking;
 
 use super::{
@@ -43,7 +43,7 @@ pub(crate) async fn of(user: &dyn Reporter, files: &[File], salt: &str) -> anyho
             // The upload reports a file that can't be read.
             None => symlink_text(&fs::read_link(&file.path).unwrap_or_default()),
         };
-        named.insert(file.name.to_string_lossy().into_owned(), text);
+        named.insert(name_text(&file.name), text);
     }
     Ok(if named.len() > MAX_NAMED { by_folder(named) } else { named })
 }

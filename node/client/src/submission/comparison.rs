@@ -68,7 +68,22 @@ impl Comparison {
     ) -> anyhow::Result<bool> {
         let mut differences = self.recorded.differences(origin, input);
         differences.extend(image);
-        for difference in &differences {
+        // The digests of the files say more than the commit, unless packages were made from further files.
+        let mut notes = self.recorded.commit_differences(input);
+        if origin.packages.values().any(|packages| packages.from_unsent_files) {
+            let reason = "and the packages are made from files that the record doesn't list";
+            differences.extend(notes.drain(..).map(|note| format!("{note}, {reason}")));
+        }
+        if differences.is_empty() {
+            notes.iter_mut().for_each(|note| *note += "; since the files are the same, the job keeps the recorded one");
+        }
+        if let Some(file) = &self.file
+            && !differences.is_empty()
+            && self.recorded.may_be_cut_off(input)
+        {
+            notes.push(format!("if these files aren't new, the end of {} is cut off", file.display()));
+        }
+        for difference in differences.iter().chain(&notes) {
             user.report(Event::Job { name, text: &difference.cell() });
         }
         ensure!(
@@ -81,11 +96,17 @@ impl Comparison {
     }
 
     /// Returns sentences on what the record can't show, and on results that get another place than the recorded job's.
-    pub(super) fn notes(&self, job: &Intent) -> Vec<String> {
+    pub(super) fn notes(&self, job: &Intent, now: &JobOrigin) -> Vec<String> {
         let mut notes = Vec::new();
         let origin = &self.recorded.origin;
         if origin.variable_digests.len() < origin.variables.len() {
             notes.push("the values of variables can't be compared, because this record has no digests of them".into());
+        }
+        for (place, packages) in &origin.packages {
+            if packages.conda.is_empty() && now.packages.get(place).is_some_and(|now| !now.conda.is_empty()) {
+                let file = packages.file.cell();
+                notes.push(format!("of {file}, this record only has the Python packages, so the others may differ"));
+            }
         }
         for out in job.worker().iter().flat_map(|worker| &worker.out).filter(|out| !self.outs.contains(out)) {
             notes.push(format!("{} will be written to {}", out.path.cell(), out.shared.cell()));

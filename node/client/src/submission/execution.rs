@@ -129,9 +129,10 @@ impl Plan {
         let image = comparison.compare_image(intent);
         let is_equal = comparison.check(&intent.name, &origin, &version, image, &*client.reporter)?;
         if is_equal {
-            client.job_note(&intent.name, "the files, packages and commit are as recorded");
+            client.job_note(&intent.name, "the files and packages are as recorded");
+            job.input.recorded_commit = comparison.recorded.commit().map(str::to_owned);
         }
-        comparison.notes(intent).iter().for_each(|note| client.job_note(&intent.name, note));
+        comparison.notes(intent, &origin).iter().for_each(|note| client.job_note(&intent.name, note));
         Ok(())
     }
 

@@ -85,7 +85,8 @@ impl Plan {
         let Draft { intent, packages, folder, .. } = &self.draft;
         let mut notes = Vec::new();
         if let Some(packages) = packages {
-            notes.push(format!("would install and send the packages of {}", packages.source.shown));
+            let versions = if packages.recorded.is_some() { ", in their recorded versions" } else { "" };
+            notes.push(format!("would install and send the packages of {}{versions}", packages.source.shown));
         }
         notes.extend(self.images.preview());
         let Some(job) = &mut self.job else { return Ok(Preview { tasks: None, notes }) };
@@ -123,10 +124,13 @@ impl JobPlan {
             _ => Vec::new(),
         };
         // One question covers both.
-        let (mounts, listing) = with_decisions(user, |undecided| {
+        let (mut mounts, listing) = with_decisions(user, |undecided| {
             let listing = list_input(&draft, folder, &sweep_outs, undecided);
             Ok((Mounts::list(&draft.mounts, draft.sources.follow_links, undecided)?, listing?))
         })?;
+        if let Some(comparison) = &draft.comparison {
+            mounts.repeat_packages(&comparison.recorded.origin);
+        }
         if let Some(component) = intent.workloads.iter_mut().find(|component| component.tasks.is_some()) {
             mounts.add_to(&mut component.workload)?;
         }
@@ -170,7 +174,7 @@ impl JobPlan {
         let Some(comparison) = &self.draft.comparison else { return Ok(Vec::new()) };
         origin.packages.clone_from(&comparison.recorded.origin.packages);
         let is_equal = comparison.check(&intent.name, &origin, &version, None, user)?;
-        let mut notes = comparison.notes(intent);
+        let mut notes = comparison.notes(intent, &origin);
         if is_equal {
             notes.push("the files are as recorded; the packages and the image are compared when the job runs".into());
         }

@@ -74,7 +74,10 @@ impl Rerun {
             self.sources.clone()
         };
         let mounts = self.mounts()?;
-        let packages = self.packages(&intent, &sources)?;
+        let mut packages = self.packages(&intent, &sources)?;
+        if let Some(packages) = &mut packages {
+            packages.repeat(&self.recorded.origin);
+        }
         let written = self.image.as_ref().unwrap_or(&self.recorded.origin.program);
         let record = self.recorded.new_origin(written.clone(), variables.clone());
         add_variables(&mut intent, &variables);

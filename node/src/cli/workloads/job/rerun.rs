@@ -39,7 +39,7 @@ pub(crate) struct RerunArgs {
     /// A job's name, or a file such as results/record.yaml. To run only one task, add its number, as in render-1/17
     #[arg(value_name = "NAME|FILE[/TASK]")]
     record: String,
-    /// Run even if files, packages, variables, the commit or the image differ from the record
+    /// Run even if files, packages, variables or the image differ from the record
     #[arg(long)]
     force: bool,
     #[command(flatten)]

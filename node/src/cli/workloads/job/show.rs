@@ -2,7 +2,7 @@
 
 use client::{
     PatientClient,
-    jobs::{record, stored},
+    jobs::{record, repetition::OMITTED, stored},
     read, routes,
 };
 use daemon::api::schema::{ApiError, Intent, JobRecord};
@@ -60,7 +60,7 @@ fn has_status(error: &anyhow::Error, statuses: &[u16]) -> bool {
 
 /// Cuts the long lists of files and values short.
 fn shortened(mut record: JobRecord) -> JobRecord {
-    let rest = |length: usize| format!("{} more, which --json lists", length - SHOWN);
+    let rest = |length: usize| format!("{} {OMITTED}", length - SHOWN);
     let status = &mut record.status;
     let mounts = status.origin.iter_mut().flat_map(|origin| origin.mounts.values_mut()).map(|mount| &mut mount.files);
     for files in status.inputs.iter_mut().map(|input| &mut input.files).chain(mounts) {
