@@ -197,7 +197,7 @@ impl Mounts {
             let (recorded, warning) = record::store_mount(client, mount, job, &origin.salt).await?;
             origin.mounts.insert(target.clone(), recorded);
             if let Some(warning) = warning {
-                client.job_note(&job.name, &warning);
+                client.warn(&warning);
             }
         }
         Ok(())

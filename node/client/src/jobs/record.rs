@@ -13,7 +13,7 @@ use orchestrator::intent::Intent;
 use super::commit;
 use crate::{
     Client, Reporter,
-    events::{Event, Silent},
+    events::Silent,
     packing::{file_digests, mount::LocalMount},
     routes,
 };
@@ -72,8 +72,7 @@ pub fn portable(path: &Path) -> String {
 /// Completes the record of a job that has just been submitted or retried. The job runs even if that fails.
 pub async fn send(client: &Client, id: IntentId, name: &str, body: &RecordBody) {
     if let Err(error) = client.put(routes::update_record(id), body).await {
-        let text = format!("warning: the job's record lacks its files, packages and commit: {error:#}");
-        client.reporter.report(Event::Job { name, text: &text });
+        client.warn(&format!("the record of {name} lacks its files, packages and commit: {error:#}"));
     }
 }
 

@@ -125,7 +125,7 @@ impl LocalMount {
             return Ok(None);
         }
         Ok(Some(format!(
-            "warning: {} changed while {} was being packed, so the mount may have a mix of old and new data",
+            "{} changed while {} was being packed, so the mount may have a mix of old and new data",
             listed_paths(&changed),
             self.shown
         )))

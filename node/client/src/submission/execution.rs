@@ -143,7 +143,7 @@ impl Plan {
             let _list = fetch::add_fetched(client, &intent.name, &sent.writable, mount).await?;
             let warning = mount.store_for(client, intent).await?;
             if let Some(warning) = warning {
-                client.step(&warning.cell());
+                client.warn(&warning.cell());
             }
         }
         Ok(())
