@@ -38,6 +38,7 @@ mod job_endings;
 mod job_records;
 mod job_results;
 mod job_scripts;
+mod job_sweeps;
 mod job_waiting;
 mod jobs;
 mod lab_folders;

@@ -74,7 +74,7 @@ async fn interrupted_training_delivers_its_files_and_a_retry_replaces_them() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tasks_have_their_values_before_they_have_results() {
     let Some(lab) = Lab::new(SETTINGS).await else { return };
-    let script = "[ {x} = a ] || exec busybox sleep 600";
+    let script = "[ {x}{y} = a1 ] || exec busybox sleep 600";
     finish(lab.run("--detach --each x=a,b,c --each y=1 --at-once 1", script)).await;
     lab.until(|tasks| tasks["succeeded"] == 1 && tasks["running"][0]["task"] == 2).await;
     let page = lab.pair.borrower.get("/v1/intents/batch/tasks").await.unwrap();

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `input.rs`, `packing.rs` | finds the files that travel; uploads them |
 //! | `values.rs`, `columns.rs`, `placeholders.rs` | the values of the tasks; tables of them; their places in the command |
+//! | `scripts.rs`, `sbatch.rs` | the files that the command names; their lines for Slurm |
 //! | `defaults.rs` | the name and the image of a job whose user names none |
 //! | `mounts.rs`, `packages.rs`, `tools.rs` | its mounts; the packages of its project; the usual programs of a shell |
 //! | `after.rs` | the jobs that a job waits for |
@@ -30,7 +31,9 @@ pub mod record;
 mod remarks;
 pub mod repetition;
 mod results;
+mod sbatch;
 pub mod scattering;
+mod scripts;
 pub mod stored;
 pub(crate) mod tools;
 mod transcript;

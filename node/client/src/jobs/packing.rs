@@ -16,12 +16,7 @@ use worker::{
     values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values},
 };
 
-use super::{
-    commit,
-    input::Sources,
-    placeholders::{self, sbatch, scripts},
-    record, scattering, values,
-};
+use super::{commit, input::Sources, placeholders, record, sbatch, scattering, scripts, values};
 use crate::{
     Client, Reporter,
     events::{Event, Silent},

@@ -10,12 +10,7 @@ use worker::{
     values::Values,
 };
 
-#[path = "sbatch.rs"]
-pub(super) mod sbatch;
-#[path = "scripts.rs"]
-pub(super) mod scripts;
-use self::scripts::Script;
-use super::columns;
+use super::{columns, scripts::Script};
 
 /// The placeholders for a task's whole value, or for a part of it.
 pub(super) const WHOLE_VALUE: [&str; 4] = ["", ".", "/", "/."];
@@ -188,7 +183,7 @@ mod tests {
 
     use worker::values::List;
 
-    use super::*;
+    use super::{super::scripts, *};
 
     /// Returns the names of the variables with placeholders. The command is a script, and an empty name is an unnamed list.
     fn check(lists: &[&str], variable: &str, script: &str) -> anyhow::Result<Vec<String>> {

@@ -244,13 +244,16 @@ impl Repetition {
         } else if !values.lists.is_empty() {
             tasks.count = u32::try_from(values.count()).unwrap_or(MAX_TASKS + 1);
         }
+        // Older records of plain jobs have `count: 1`, too.
+        tasks.sweep_of_one = self.record.status.sweep_of_one;
         if let Some(task) = self.task {
             ensure!((1..=tasks.count).contains(&task), "the job has no task {task}: use 1 to {}", tasks.count);
-            if tasks.count > 1 {
+            if tasks.is_sweep() {
                 let worker = tasks.worker.as_mut().context("the tasks of a component can only run again together")?;
                 put_beside_task(worker, task, &job.name);
                 values.only = Some((task, tasks.count));
                 tasks.count = 1;
+                tasks.sweep_of_one = false;
             }
         }
         component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(MAX_SLOTS));

@@ -19,17 +19,17 @@ const VARIABLES: [(&str, &str); 7] = [
 ];
 
 /// What a job gives its scripts.
-pub(in crate::jobs) struct Job<'a> {
-    pub(in crate::jobs) command: &'a [String],
-    pub(in crate::jobs) variables: &'a BTreeMap<String, String>,
-    pub(in crate::jobs) is_sweep: bool,
+pub(super) struct Job<'a> {
+    pub(super) command: &'a [String],
+    pub(super) variables: &'a BTreeMap<String, String>,
+    pub(super) is_sweep: bool,
     /// Whether its tasks get different commands or variables.
-    pub(in crate::jobs) varies: bool,
+    pub(super) varies: bool,
 }
 
 impl Job<'_> {
     /// Checks a script, and returns a note if it has `#SBATCH` lines.
-    pub(in crate::jobs) fn check(&self, Script { name, text }: &Script) -> anyhow::Result<Option<String>> {
+    pub(super) fn check(&self, Script { name, text }: &Script) -> anyhow::Result<Option<String>> {
         let options = options(text);
         if options.is_empty() {
             return Ok(None);

@@ -8,13 +8,13 @@ use crate::packing::listing::File;
 const MAX_BYTES: u64 = 256 << 10;
 
 /// The start of a file, or a word of the command itself.
-pub(in crate::jobs) struct Script {
-    pub(in crate::jobs) name: String,
-    pub(in crate::jobs) text: String,
+pub(super) struct Script {
+    pub(super) name: String,
+    pub(super) text: String,
 }
 
 /// Returns the words of a command, and the `files` that they name.
-pub(in crate::jobs) fn of(command: &[String], files: &[File]) -> Vec<Script> {
+pub(super) fn of(command: &[String], files: &[File]) -> Vec<Script> {
     let mut scripts: Vec<_> =
         command.iter().map(|word| Script { name: "the command".to_owned(), text: word.clone() }).collect();
     let is_separator = |c: char| c.is_whitespace() || ";&|<>()'\"".contains(c);

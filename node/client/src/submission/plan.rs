@@ -100,7 +100,8 @@ impl Plan {
             notes.extend(job.preview_comparison(intent, folder, user).await?);
         }
         let (component, tasks) = intent.job().context("the workload has no tasks")?;
-        let command = Task { number: 1, values: job.input.values.of(1) }.preview(&component.command())?;
+        let task = Task { number: 1, values: job.input.values.of(1) };
+        let command = task.preview(&task.complete(&component.command(), &job.input.templates))?;
         Ok(Preview { tasks: Some((tasks.count, command)), notes })
     }
 }
@@ -113,10 +114,10 @@ impl JobPlan {
         folder: &Path,
         user: &dyn Reporter,
     ) -> anyhow::Result<Self> {
-        let has_several_tasks = intent.job().is_some_and(|(_, tasks)| tasks.count > 1);
+        let is_counted = intent.job().is_some_and(|(_, tasks)| tasks.is_sweep());
         let is_sweep = match &values {
-            TaskValues::Each { .. } => has_several_tasks || !draft.record.each.is_empty(),
-            TaskValues::Recorded { values, .. } => has_several_tasks || values.only.is_some(),
+            TaskValues::Each { .. } => is_counted || !draft.record.each.is_empty(),
+            TaskValues::Recorded { values, .. } => is_counted || values.only.is_some(),
         };
         let sweep_outs = match (&draft.comparison, intent.worker()) {
             (Some(comparison), _) if is_sweep => comparison.outs.clone(),

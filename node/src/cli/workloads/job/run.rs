@@ -329,7 +329,8 @@ impl RunArgs {
         {
             notes.push(format!("a job has no terminal, so {program} will end at once: use `tombolo shell` instead"));
         }
-        if !self.stdin && self.shell.is_none() && may_have_data(io::stdin()) {
+        let reads_stdin = self.stdin || self.each.iter().any(|source| matches!(&**source, "-" | "/dev/stdin"));
+        if !reads_stdin && self.shell.is_none() && may_have_data(io::stdin()) {
             let remedy = if is_container { "; pass --stdin to send it" } else { "" };
             notes.push(format!("standard input is ignored{remedy}"));
         }
