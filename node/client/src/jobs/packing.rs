@@ -322,11 +322,11 @@ impl Input {
 fn warn_of_changes(client: &Client, job: &str, changed: &[PathBuf]) {
     if !changed.is_empty() {
         let warning = format!(
-            "warning: {} changed while the input was being packed, so the job may get a mix of old and new data. If it needs \
+            "{job}: {} changed while the input was being packed, so the job may get a mix of old and new data. If it needs \
              this data, run it again when no program is writing to the input",
             listed_paths(changed)
         );
-        client.reporter.report(Event::Job { name: job, text: &warning });
+        client.warn(&warning);
     }
 }
 
