@@ -39,6 +39,7 @@ impl Batch {
             deadline: spec.active_deadline_seconds.and_then(|seconds| u64::try_from(seconds).ok()).map(Span::secs),
             indexed: spec.completion_mode.as_deref() == Some("Indexed"),
             worker: None,
+            sweep_of_one: false,
         };
         Some(Self { at, tasks, parallelism, retries: each.or(backoff_limit).unwrap_or(0).min(MAX_RETRIES) })
     }
