@@ -90,7 +90,7 @@ pub struct Worker {
     /// The parts of the working folder that come back.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub out: Vec<Out>,
-    /// A command for `sh` that runs once in each slot.
+    /// A shell command that runs once in each slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub setup: Option<String>,
     /// Whether a task sees what the earlier ones in its slot have left.

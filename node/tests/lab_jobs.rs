@@ -70,7 +70,7 @@ async fn jobs_go_to_the_lab_unless_they_need_the_laptop() {
     assert!(notes.contains("you can close your laptop"), "{notes}");
     assert_eq!(lab.get(&format!("/v1/intents/{}", text(&first, "id"))).await.unwrap()["user"], "ana");
     laptop.expect(&["job", "attach", "batch-1"]).await.unwrap();
-    assert!(laptop.expect(&["job", "show", "batch-1"]).await.unwrap().contains("your lab's node, looks after"));
+    assert!(laptop.expect(&["job", "show", "batch-1"]).await.unwrap().contains("your lab's node, manages"));
 
     let (second, _) = start_job(&sandbox, &laptop, &["--here"]).await;
     assert_eq!(second["name"], "batch-2");

@@ -97,7 +97,7 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
         assert!(terms.contains(part), "{part}: {terms}");
     }
     let (joined, _) = mira.first(&["join", &token]).await;
-    for part in ["cpu 1, memory 256", "ben", "tombolo submit --image nginx --port 80"] {
+    for part in ["cpu 1, memory 256", "ben", "tombolo job run"] {
         assert!(joined.contains(part), "{part}: {joined}");
     }
 

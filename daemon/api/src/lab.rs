@@ -1,4 +1,4 @@
-//! How a lab's node looks after the jobs of its members, so that these run while a laptop sleeps.
+//! How a lab's node manages the jobs of its members, so that these run while a laptop sleeps.
 //!
 //! The member's daemon calls the API of the lab's node over their own connection, with the rights of its user. Such a
 //! job is an ordinary intent of that user there, and the member's managers know nothing of it.

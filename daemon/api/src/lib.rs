@@ -16,7 +16,7 @@
 //! | `machines.rs` | the machines that this node can use |
 //! | `node` | this node and its domain: status, members, health and the daemon's process |
 //! | `callers` | tokens, logins and users |
-//! | `lab` | the jobs that a lab's node looks after for its members |
+//! | `lab` | the jobs that a lab's node manages for its members |
 //! | `events` | changes that clients wait for |
 //!
 //! | folder | what the calls share |

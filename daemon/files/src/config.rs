@@ -79,7 +79,7 @@ kernel::settings! {
         /// empty if the node only uses other nodes' offers. Enter the total capacity: the node subtracts what is in
         /// use. `tombolo flavours offer FILE` adds offers without a restart.
         pub offer: Vec<Offer>,
-        /// Who looks after the jobs of a lab's members.
+        /// Which node manages the jobs of a lab's members.
         pub lab: Lab,
         /// Connections to other nodes.
         pub transport: Transport,

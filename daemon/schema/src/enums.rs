@@ -229,7 +229,7 @@ mod tests {
 }
 
 open_enum! {
-    /// Whether a lab's node can look after a member's jobs.
+    /// Whether a lab's node can manage a member's jobs.
     HandoverState {
         NoLab = "none", Off = "off", Ready = "ready", Unreachable = "unreachable", Refused = "refused",
     }

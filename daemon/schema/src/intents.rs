@@ -21,7 +21,7 @@ pub struct Intent {
     /// The user who submitted the intent; left out if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<UserName>,
-    /// The name of the lab's node that looks after the intent; left out if this node does.
+    /// The name of the lab's node that manages the intent; left out if this node does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lab: Option<String>,
     /// `Pending`, `Discovering`, `Reserving`, `Peering`, `Deploying`, `Running`, `Succeeded`, `Failed` or `Deleted`.

@@ -1,4 +1,4 @@
-//! Whether a lab's node looks after this member's jobs.
+//! Whether a lab's node manages this member's jobs.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

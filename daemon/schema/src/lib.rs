@@ -28,7 +28,7 @@
 //! | `gpus.rs` | GPUs, with their use and their faults |
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
-//! | `users.rs`, `lab.rs` | users and their limits; who looks after a member's jobs |
+//! | `users.rs`, `lab.rs` | users and their limits; who manages a member's jobs |
 //! | `process.rs` | the daemon's process |
 //! | `versions.rs` | nodes whose version can't work with this one |
 //! | `enums.rs`, `open_enum.rs` | phases, states and other enumerations; the macro that declares them |

@@ -31,7 +31,7 @@ pub struct ApiError {
 
 /// The `reason` of an error while the daemon stops.
 pub const STOPPING: &str = "Stopping";
-/// The `reason` of an error if the lab's node that looks after a member's jobs doesn't respond.
+/// The `reason` of an error if the lab's node that manages a member's jobs doesn't respond.
 pub const LAB_UNREACHABLE: &str = "LabUnreachable";
 /// The `reason` of an error if the lab's node accepts no calls from a member.
 pub const LAB_REFUSES: &str = "LabRefuses";

@@ -58,7 +58,7 @@ routes! {
     create_token() -> Route<Post<TokenBody>, NewToken> = Admin "/v1/tokens";
     /// Revokes a token
     token(name) -> Route<Delete, Revoked> = Admin "/v1/tokens/{name}";
-    /// Whether the node of this member's lab can look after its jobs
+    /// Whether the node of this member's lab can manage its jobs
     lab() -> Route<Get, Lab> = Read "/v1/lab";
     /// Users, with their limits and the resources that they have reserved
     users() -> Route<Get, Vec<User>> = Read "/v1/users";

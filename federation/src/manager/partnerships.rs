@@ -78,7 +78,11 @@ impl Manager {
             return Err(Refusal::new(Code::Expired, text));
         }
         if token.domain.key == own.key || token.inviter.node == self.me {
-            let text = format!("the token was created by this domain, {}, which cannot be its own partner", own.name);
+            let text = format!(
+                "the invitation was created by this domain, {}, which cannot be its own partner: accept it on the \
+                 other machine, or with another --data-dir",
+                own.name
+            );
             return Err(Refusal::new(Code::Malformed, text));
         }
         if let Some((_, replied)) = self.invitations.replied(&self.own_domain, cx.now, token)? {

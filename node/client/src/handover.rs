@@ -1,11 +1,11 @@
-//! Chooses the node that looks after a job. A lab's node does that for its members, unless the job needs the member.
+//! Chooses the node that manages a job. A lab's node does that for its members, unless the job needs the member.
 
 use daemon_schema::{HandoverState, Lab};
 use orchestrator::Intent;
 
 use crate::{Client, routes};
 
-/// The node that looks after a job.
+/// The node that manages a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Keeper {
     /// The lab's node of this name.
@@ -29,7 +29,7 @@ pub enum Obstacle {
     PortsOfTasks,
     /// The job has servers, volumes, schedules or networks, which are managed at the user's own node.
     NotOnlyTasks,
-    /// The job waits for this job, which the client's own node looks after.
+    /// The job waits for this job, which the client's own node manages.
     EarlierJob(String),
 }
 

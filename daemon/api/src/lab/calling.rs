@@ -54,7 +54,7 @@ impl From<LabError> for Problem {
 }
 
 impl LabNode {
-    /// Returns this node's lab, whether or not it is meant to look after jobs.
+    /// Returns this node's lab, whether or not it is meant to manage jobs.
     pub(super) fn of(managers: &Managers) -> Option<Self> {
         let id = managers.federation.rosters().inviter()?;
         let name = managers.federation.own_domain().names().get(&id).cloned().unwrap_or_else(|| id.short());

@@ -1,4 +1,4 @@
-//! Passes calls on to the lab's node: those under `/lab`, and those on an intent that it looks after.
+//! Passes calls on to the lab's node: those under `/lab`, and those on an intent that it manages.
 
 use axum::{
     Extension, RequestExt as _,
@@ -34,13 +34,13 @@ pub(crate) async fn call(
     mut request: Request,
 ) -> Result<Response, Problem> {
     let lab = LabNode::in_use(&state).await;
-    let lab = lab.ok_or_else(|| Problem::not_found("no lab's node looks after this node's jobs"))?;
+    let lab = lab.ok_or_else(|| Problem::not_found("no lab's node manages this node's jobs"))?;
     let path = request.uri().path_and_query().and_then(|path| path.as_str().strip_prefix(LAB_PREFIX)?.parse().ok());
     *request.uri_mut() = path.ok_or_else(|| Problem::not_found("unknown path"))?;
     forward(&state, &lab, caller, request).await
 }
 
-/// Sends a call on an intent to the node that looks after that intent.
+/// Sends a call on an intent to the node that manages that intent.
 pub(crate) async fn route(
     state: State,
     Extension(caller): Extension<Caller>,

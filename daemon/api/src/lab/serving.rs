@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const TURNED_OFF: &str =
     "your lab's node accepts no new jobs: ask its operator to set `accept-jobs = true` under `[lab]`";
-const NOT_INVITED: &str = "your lab's node only looks after the jobs of current members that it has invited for a \
+const NOT_INVITED: &str = "your lab's node only manages the jobs of current members that it has invited for a \
                            user: ask its operator for an invitation from `tombolo domain invite --user NAME`";
 
 /// Serves the streams that other nodes open for the API, until the task is aborted.

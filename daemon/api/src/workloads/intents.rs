@@ -47,7 +47,7 @@ pub(crate) async fn list(
     Ok(with_lab(own, &at_lab))
 }
 
-/// Adds the intents that the lab's node looks after to a list of this node's own, in the order of their submission.
+/// Adds the intents that the lab's node manages to a list of this node's own, in the order of their submission.
 pub(crate) fn with_lab(own: Page<Vec<schema::Intent>>, at_lab: &[schema::Intent]) -> Page<Vec<schema::Intent>> {
     if at_lab.is_empty() {
         return own;

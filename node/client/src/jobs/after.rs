@@ -34,7 +34,7 @@ pub enum CannotWait {
     #[error("--after {0}: it is not a job, or has been deleted; `tombolo job list` shows your jobs")]
     NoJob(String),
     #[error(
-        "your lab's node looks after {0}, but this job has to stay on this node, so it can't wait for {0}: start all \
+        "your lab's node manages {0}, but this job has to stay on this node, so it can't wait for {0}: start all \
          of these jobs with --here, or fetch the results of {0} and leave it out of --after"
     )]
     AtLab(String),

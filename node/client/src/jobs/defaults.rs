@@ -62,9 +62,18 @@ pub(super) fn environment_runner(command: &[String]) -> Option<&str> {
     (words.next() == Some("run")).then_some(tool)
 }
 
-/// Returns the interpreter that a command needs, if it is one with an image of its own.
+/// Returns the first interpreter that a command needs, if it is one with an image of its own.
 pub(super) fn interpreter(command: &[String]) -> Option<Interpreter> {
-    let program = words(command).next()?;
+    match command {
+        [script] => script.split(['&', ';', '|', '\n', '(']).find_map(|part| interpreter_of(part.split_whitespace())),
+        _ => interpreter_of(command.iter().map(String::as_str)),
+    }
+}
+
+/// Does the same for the words of a single program, which may follow assignments.
+fn interpreter_of<'a>(mut words: impl Iterator<Item = &'a str>) -> Option<Interpreter> {
+    let is_prefix = |word: &str| word.contains('=') || matches!(word, "env" | "exec" | "time" | "do" | "then");
+    let program = Path::new(words.find(|word| !is_prefix(word))?);
     let ending = program.extension().and_then(|ending| ending.to_str());
     match (program.to_str().unwrap_or_default(), ending) {
         ("python" | "python3" | "pip" | "pip3", _) | (_, Some("py")) => Some(Interpreter::Python),
@@ -79,7 +88,7 @@ pub(super) fn image(command: &[String]) -> &'static str {
     match interpreter(command) {
         Some(Interpreter::Python) => "python:3.13-slim",
         Some(Interpreter::R) => "r-base",
-        Some(Interpreter::Node) => "node:22-slim",
+        Some(Interpreter::Node) => "node:26-slim",
         None => PLAIN_IMAGE,
     }
 }
@@ -131,6 +140,8 @@ mod tests {
             ("python -u src/Train_2.py --data a.sh", ("train-2-1", "python:3.13-slim")),
             ("./flow --state x", ("flow-1", "debian:stable-slim")),
             ("Rscript ü.R", ("job-1", "r-base")),
+            ("cd src && SEED=1 python a.py", ("cd-1", "python:3.13-slim")),
+            ("echo python; cat a.js", ("echo-1", "debian:stable-slim")),
         ] {
             let command = [command.to_owned()];
             assert_eq!((&*name(&command, &[]), image(&command)), expected);

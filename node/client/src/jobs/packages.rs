@@ -31,6 +31,11 @@ impl DefaultImage {
         {
             usual = format!("python:{version}-slim");
         }
+        if defaults::interpreter(command) == Some(Interpreter::Node)
+            && let Some(version) = project_folders(&sources.folders()?)?.iter().find_map(|folder| pinned_node(folder))
+        {
+            usual = format!("node:{version}-slim");
+        }
         Ok(Self { usual, command: command.to_vec() })
     }
 
@@ -81,6 +86,13 @@ pub(crate) fn search(command: &[String], sources: &Sources) -> anyhow::Result<Op
         place,
         recorded: None,
     }))
+}
+
+/// Returns the version of Node.js that a project pins by its number.
+fn pinned_node(folder: &Path) -> Option<String> {
+    let text = [".nvmrc", ".node-version"].iter().find_map(|name| std::fs::read_to_string(folder.join(name)).ok())?;
+    let version = text.trim().trim_prefix("v");
+    version.split('.').all(|number| number.parse::<u32>().is_ok()).then(|| version.to_owned())
 }
 
 /// Returns the folders in which the job's project may be.

@@ -8,7 +8,7 @@ use clap::{
 };
 
 /// The words of other programs, and the advice for them.
-const HABITS: [(&[&str], &str); 19] = [
+const HABITS: [(&[&str], &str); 22] = [
     (
         &["up", "apply", "create", "deploy", "compose", "stack"],
         "`tombolo submit FILE` runs an intent file, a compose file or Kubernetes manifests",
@@ -41,9 +41,23 @@ const HABITS: [(&[&str], &str); 19] = [
     ),
     (&["dashboard", "web", "open"], "`tombolo ui` opens the dashboard"),
     (&["drain", "cordon"], "`tombolo node drain` moves all workloads away from this node"),
-    (&["jobs"], "`tombolo job list` lists the jobs"),
+    (&["jobs", "queue", "squeue"], "`tombolo job list` lists the jobs"),
+    (&["sweep", "array"], SWEEP_ADVICE),
+    (&["sbatch", "srun"], "`tombolo job run -- COMMAND` runs a job; with `--detach`, it returns at once"),
+    (&["cancel", "scancel"], CANCEL_ADVICE),
     (&["info"], "`tombolo status` shows this node"),
     (&["version"], "`tombolo --version` prints the version"),
+];
+
+const SWEEP_ADVICE: &str =
+    "`tombolo job run --each lr=0.1,0.01 -- python train.py {lr}` runs a sweep, with a task for each value";
+const CANCEL_ADVICE: &str = "`tombolo job stop NAME` stops a job, and keeps its results";
+
+/// The same for the words after `job`.
+const JOB_HABITS: [(&[&str], &str); 3] = [
+    (&["delete", "rm", "remove"], "`tombolo delete NAME` deletes a job"),
+    (&["cancel", "kill"], CANCEL_ADVICE),
+    (&["sweep", "array"], SWEEP_ADVICE),
 ];
 
 const EXEC_ADVICE: &str =
@@ -124,10 +138,8 @@ pub(crate) fn advise(mut error: Error, command: Option<&str>) -> Error {
         _ => "",
     };
     let advice = match (error.kind(), command) {
-        (ErrorKind::InvalidSubcommand, None) => {
-            let word = word(ContextKind::InvalidSubcommand);
-            HABITS.iter().find(|(words, _)| words.contains(&word)).map(|(_, advice)| *advice)
-        }
+        (ErrorKind::InvalidSubcommand, None) => advice_for(word(ContextKind::InvalidSubcommand), &HABITS),
+        (ErrorKind::InvalidSubcommand, Some("job")) => advice_for(word(ContextKind::InvalidSubcommand), &JOB_HABITS),
         (ErrorKind::InvalidSubcommand, Some("intent")) => Some("`tombolo intents` lists and shows workloads"),
         (ErrorKind::InvalidSubcommand, Some("intents")) if error.get(ContextKind::SuggestedSubcommand).is_none() => {
             Some("`tombolo intents show NAME` shows one workload")
@@ -168,6 +180,10 @@ pub(crate) fn advise(mut error: Error, command: Option<&str>) -> Error {
     error
 }
 
+fn advice_for(word: &str, habits: &[(&[&str], &'static str)]) -> Option<&'static str> {
+    habits.iter().find(|(words, _)| words.contains(&word)).map(|(_, advice)| *advice)
+}
+
 /// Returns whether a word is one of the options in an entry of [`ARGUMENTS`].
 fn is_among(word: &str, options: &str) -> bool {
     if options.is_empty() { !word.starts_with('-') } else { options.split(' ').any(|option| option == word) }
@@ -198,6 +214,9 @@ mod tests {
             ("tombolo up -d", "tombolo submit FILE"),
             ("tombolo --data-dir x ls", "tombolo intents"),
             ("tombolo rm web", "tombolo delete NAME"),
+            ("tombolo sweep", "job run --each"),
+            ("tombolo job delete train-1", "tombolo delete NAME"),
+            ("tombolo job cancel train-1", "tombolo job stop NAME"),
             ("tombolo run nginx", "tombolo submit --image"),
             ("tombolo run -p 80:80 nginx", "tombolo submit --image"),
             ("tombolo exec -it web sh", "NAME -- sh"),

@@ -9,11 +9,13 @@ use clap::{Command, CommandFactory as _};
 
 use crate::cli::Cli;
 
-/// The commands that `tombolo --help` lists.
-const EVERYDAY: [&str; 18] = [
-    "demo", "init", "run", "lend", "join", "pool", "machines", "submit", "job", "shell", "ps", "logs", "exec",
-    "volume", "delete", "status", "doctor", "ui",
+/// The commands that `tombolo --help` lists, beginning with those that a newcomer needs.
+const EVERYDAY: [&str; 16] = [
+    "lend", "join", "job", "shell", "submit", "machines", "pool", "ps", "logs", "exec", "delete", "status", "doctor",
+    "ui", "demo", "init",
 ];
+/// The example that follows them.
+const SWEEP: &str = "job run --in . --out results --each lr=1,2 -- python train.py {lr}";
 
 /// The heading of each group, and its commands in the order in which people need them.
 const GROUPS: [(&str, &[&str]); 6] = [
@@ -84,7 +86,11 @@ pub(crate) fn command() -> Command {
     let mut command = Cli::command();
     examples::add_to(&mut command);
     let list = rows(&command, &EVERYDAY);
-    with_list(command, &list, "`tombolo help --all` lists all commands; `tombolo help COMMAND` explains one.")
+    let footer = format!(
+        "Run a sweep on borrowed machines, and download its results:\n  {LITERAL}tombolo {SWEEP}{LITERAL:#}\n\n\
+         `tombolo help --all` lists all commands; `tombolo help COMMAND` explains one."
+    );
+    with_list(command, &list, &footer)
 }
 
 /// Returns the page with all commands if the arguments ask for it. clap passes help around as an error.
@@ -133,6 +139,7 @@ mod tests {
         let page = command().render_long_help().to_string();
         assert!(page.lines().count() <= 25, "{page}");
         assert!(page.contains("help --all"), "{page}");
+        assert!(page.contains(SWEEP), "{page}");
         assert!(EVERYDAY.iter().all(|name| page.contains(&format!("\n  {name}  "))), "{page}");
     }
 

@@ -20,7 +20,6 @@ use daemon::{
     init::Domain,
 };
 use federation::WarningKind;
-use orchestrator::intent::Ability;
 use rear_proto::{
     Code,
     lending::Closed,
@@ -237,10 +236,7 @@ fn first_command(global: &Global, offers: &[&Flavour], domain: Option<&String>) 
         return global.command("tombolo intent new | tombolo submit --wait -");
     }
     let place = domain.map(|name| format!(" --where domain={name}")).unwrap_or_default();
-    if offers.iter().all(|offer| has_runtime(offer, Ability::NoServers.word())) {
-        return global.command(&format!("tombolo job run{place} -- uname -a"));
-    }
-    global.command(&format!("tombolo submit --image nginx --port 80{place}"))
+    global.command(&format!("tombolo job run{place} -- uname -a"))
 }
 
 /// Returns whether a new member offers its machine. On a terminal, it asks unless an option has decided that.

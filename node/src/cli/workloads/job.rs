@@ -131,7 +131,7 @@ pub(crate) enum JobCommand {
         #[arg(short, long)]
         detach: bool,
     },
-    /// Choose whether your lab's node looks after your jobs
+    /// Choose whether your lab's node manages your jobs
     ///
     /// Jobs that you hand over continue while this machine is off, but that node's operator can read their files. This
     /// command restarts your daemon.

@@ -381,7 +381,7 @@ async fn print_notes(
     if !writable.is_empty() {
         let paths = Vec::from_iter(writable.iter().map(|path| path.trim_end_matches("/.").cell())).join(", ");
         terminal::eprint_line(&format!(
-            "note: what containers write to {paths} comes home when you run `tombolo wait {name}`, `stop` or `delete`"
+            "note: what containers write to {paths} is downloaded when you run `tombolo wait {name}`, `stop` or `delete`"
         ));
     }
     if !is_application && all.iter().filter(|intent| intents::is_live(intent)).count() > 1 {

@@ -123,7 +123,7 @@ async fn conclude(follower: &mut Follower<Screen>) -> anyhow::Result<()> {
     let tasks = follower.tasks();
     let is_removed = follower.plan.removes && follower.remove().await?;
     if is_removed && tasks.is_shell && tasks.stopped {
-        follower.view.note(&follower.job, "stopped; its changed files have come back");
+        follower.view.note(&follower.job, "stopped; its changed files have been downloaded");
         return Ok(());
     }
     let code = progress::exit_code(&tasks);

@@ -1,4 +1,4 @@
-//! `tombolo job hand-over`, and what users are told about the node that looks after their jobs.
+//! `tombolo job hand-over`, and what users are told about the node that manages their jobs.
 
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
@@ -21,7 +21,7 @@ const WHILE_OFFLINE: &str = "while this machine is offline, the job gets no new 
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Choice {
-    /// Your lab's node looks after your new jobs and shells
+    /// Your lab's node manages your new jobs and shells
     On,
     /// This node does, so that their files only go to providers
     Off,
@@ -31,7 +31,7 @@ pub(crate) enum Choice {
 pub(crate) fn notice(global: &Global) -> String {
     let decline = global.command("tombolo job hand-over off");
     format!(
-        "your lab's node will look after your jobs, so they continue while this machine is off. Its operator can read \
+        "your lab's node will manage your jobs, so they continue while this machine is off. Its operator can read \
          their files and the registry logins that they use: to decline, run `{decline}`"
     )
 }
@@ -53,7 +53,7 @@ pub(crate) fn advice(keeper: &Keeper) -> Option<String> {
         Obstacle::Unreachable => "your lab's node can't be reached, so the job stays here".to_owned(),
         Obstacle::Refused => "your lab's node refuses your jobs, so this one stays here".to_owned(),
         Obstacle::OwnItem(item) => format!("your lab's node lacks your {}, so the job stays here", item.cell()),
-        Obstacle::EarlierJob(name) => format!("this machine looks after {name}, so the job stays here too"),
+        Obstacle::EarlierJob(name) => format!("this machine manages {name}, so the job stays here too"),
         Obstacle::PortsOfTasks => "several tasks have ports, so the job stays here".to_owned(),
         Obstacle::NotOnlyTasks => "the job has servers, volumes, schedules or networks, so it stays here".to_owned(),
     };
@@ -79,7 +79,7 @@ pub(crate) async fn warn_of_absence(global: &Global) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Changes who looks after new jobs, and restarts the daemon for that.
+/// Changes who manages new jobs, and restarts the daemon for that.
 pub(super) async fn choose(global: &Global, choice: Choice) -> anyhow::Result<()> {
     ensure!(global.has_local_daemon(), "this command changes a setting of your own node: run it there, without --api");
     let data = global.files("job hand-over")?;
@@ -106,7 +106,7 @@ pub(super) async fn choose(global: &Global, choice: Choice) -> anyhow::Result<()
     let text = if is_on {
         notice(global)
     } else {
-        "this node looks after your new jobs; earlier ones stay where they are".to_owned()
+        "this node manages your new jobs; earlier ones stay where they are".to_owned()
     };
     Ok(terminal::print_line(&text)?)
 }

@@ -220,7 +220,7 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
     let interruptions = (tasks.interruptions > 0).then(|| {
         format!("{} by providers that needed their machines back", count(tasks.interruptions as usize, "interruption"))
     });
-    let keeper = job.lab.as_ref().map(|lab| format!("{}, your lab's node, looks after this job", lab.cell()));
+    let keeper = job.lab.as_ref().map(|lab| format!("{}, your lab's node, manages this job", lab.cell()));
     let notes = keeper
         .into_iter()
         .chain(notes(job))

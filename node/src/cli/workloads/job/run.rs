@@ -127,7 +127,7 @@ pub(crate) struct RunArgs {
     #[arg(short, long)]
     keep_order: bool,
     /// If an --each value is the path of a file or folder in --in, send that file or folder only to the tasks with that
-    /// value, instead of to all tasks. The node that looks after the job must stay online to send the files
+    /// value, instead of to all tasks. The node that manages the job must stay online to send the files
     #[arg(long, requires_all = ["each", "in"])]
     scatter: bool,
     /// Don't reset the container between tasks, so that each task sees the files that earlier tasks left there, and

@@ -68,7 +68,7 @@ const HIDDEN_OPTIONS: [&str; 12] = [
     mut_args(|arg| if HIDDEN_OPTIONS.contains(&arg.get_id().as_str()) { arg.hide(true) } else { arg }),
     mut_arg("command", |arg| arg.required_unless_present(clap::builder::Resettable::Reset).help("A program to run instead of the image's shell")),
     mut_arg("name", |arg| arg.help("The name of the shell; if it exists, attach to it [default: shell, followed by a number]")),
-    mut_arg("out", |arg| arg.help("A cache or an environment to copy back; other new or changed files always come back")),
+    mut_arg("out", |arg| arg.help("A cache or an environment to download too; all other new or changed files are downloaded anyway")),
 )]
 pub(crate) struct ShellArgs {
     // This comes first, because the other fields take their values out of the matches.
