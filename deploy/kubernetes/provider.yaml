@@ -1,6 +1,6 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest 89a1d83523cb50c4.
+# `just manifest` renders this file from the chart with the digest 8952049ef9e706c6.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -367,7 +367,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: 3960fb3bc70cd857cec1ff75b0d45c3925e50e4905097dbfba4671036e9dd516
+        tombolo.io/config: 76315f31fbe86e163de08989045ceae42111e986d03dd7344c82f5c6b3152c63
     spec:
       serviceAccountName: tombolo
       securityContext:

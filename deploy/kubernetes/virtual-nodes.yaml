@@ -1,6 +1,6 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest 89a1d83523cb50c4.
+# `just manifest` renders this file from the chart with the digest 8952049ef9e706c6.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -625,7 +625,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: 437f4f5e6af8c81c7c3c31270c3cac4c0c3946177618bf65b9ec4bd21bd518e1
+        tombolo.io/config: 1c9afb21270df48fb7dece30e5784ae0fa7142f114a74bba784593ae6a388943
     spec:
       serviceAccountName: tombolo
       securityContext:
