@@ -13,6 +13,8 @@ use crate::{
 };
 
 pub(crate) const SHELLS: [&str; 7] = ["sh", "bash", "dash", "ash", "zsh", "ksh", "mksh"];
+/// Commands that prepare a script's real work.
+const PREPARATIONS: [&str; 6] = ["cd", "export", "set", "source", ".", "mkdir"];
 
 /// A program to start.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -31,6 +33,19 @@ pub struct Task<'a> {
 pub fn names(text: &str) -> impl Iterator<Item = &str> {
     let starts = text.match_indices('{').filter(|(at, _)| !text[..*at].ends_with('$'));
     starts.filter_map(|(at, _)| Some(text[at + 1..].split_once('}')?.0))
+}
+
+/// Returns whether a command ends with a script of several programs, so that an appended word would only reach the last one.
+pub fn has_several_programs(command: &[String]) -> bool {
+    let Some(&at) = scripts_of(command).last().filter(|at| **at + 1 == command.len()) else { return false };
+    let mut code = String::new();
+    shell::read(command[at].trim(), |piece, context| {
+        let is_code = *context == Context::Commands(None) && !piece.starts_with('\\');
+        code += if is_code { piece } else { "_" };
+    });
+    let code = code.replace("&&", ";");
+    let programs = code.split([';', '|', '\n']).filter_map(|part| part.split_whitespace().next());
+    programs.filter(|program| !PREPARATIONS.contains(program)).count() > 1
 }
 
 /// Returns a word as it must be typed in a shell.

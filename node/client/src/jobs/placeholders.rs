@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{bail, ensure};
 use orchestrator::intent::{OutKind, Worker};
 use worker::{
-    command::{Task, names},
+    command::{Task, has_several_programs, names},
     templates::Template,
     values::Values,
 };
@@ -26,12 +26,14 @@ pub(super) fn templates(command: &[String], variables: &BTreeMap<String, String>
         }
     }
     // A job that refers to each list by its name has no use for `{}`, which is then an empty object of JSON.
-    let used = used_names(command, &templates);
-    let names_all_lists = values.lists.iter().all(|list| list.name.as_deref().is_some_and(|name| used.contains(name)));
-    if names_all_lists {
+    if names_all_lists(&used_names(command, &templates), values) {
         templates.retain(|template| template.text != "{}");
     }
     templates
+}
+
+fn names_all_lists(used: &BTreeSet<&str>, values: &Values) -> bool {
+    values.lists.iter().all(|list| list.name.as_deref().is_some_and(|name| used.contains(name)))
 }
 
 fn used_names<'a>(command: &'a [String], templates: &'a [Template]) -> BTreeSet<&'a str> {
@@ -46,9 +48,20 @@ pub(super) fn check_lists(
     scripts: &[Script],
     values: &Values,
 ) -> anyhow::Result<()> {
-    let command = Task { number: 1, values: values.of(1) }.complete(command, templates);
-    let used = used_names(&command, templates);
+    let has_braces = used_names(command, &[]).contains("");
+    let completed = Task { number: 1, values: values.of(1) }.complete(command, templates);
+    let used = used_names(&completed, templates);
     let reads_variable = scripts.iter().any(|script| script.text.contains("TOMBOLO_VALUE"));
+    let is_appended = !has_braces && used_names(&completed, &[]).contains("");
+    ensure!(
+        !is_appended || reads_variable || !has_several_programs(command),
+        "the command has several programs, and only the last one would get the task's value: put {{}} where it belongs"
+    );
+    ensure!(
+        !has_braces || values.lists.is_empty() || !names_all_lists(&used, values),
+        "the command uses each list by its name, but also has {{}}, which would be replaced by the task's values: write \
+         {{=}} to keep it as text, or use the name of a list"
+    );
     if reads_variable || WHOLE_VALUE.iter().any(|name| used.contains(name)) {
         return Ok(());
     }
@@ -87,6 +100,12 @@ pub(super) fn check_unreplaced(
     values: &Values,
 ) -> anyhow::Result<Vec<String>> {
     let task = Task { number: 1, values: values.of(1) };
+    // The user's shell turns `--each seed={1..3}` into three words, of which the second starts the command.
+    if let Some((name, _)) = command.first().and_then(|program| program.split_once('='))
+        && values.lists.iter().any(|list| list.name.as_deref() == Some(name))
+    {
+        bail!("your shell has split the list '{name}' into several words: use commas, as in --each {name}=1,2,3");
+    }
     if let Some(name) = name_of_gnu_parallel(&command.join(" "), values) {
         bail!(
             "this job has no placeholder {{{name}}}: write {{}} for the task's value, or name a list or a column, as in \
@@ -164,7 +183,8 @@ pub(super) fn unknown_names(command: &[String], values: &Values) -> Vec<String> 
 fn is_in_code(before: &str, after: &str) -> bool {
     let is_f_string = |quote: char| {
         let start = before.trim_end_matches(|c| c != quote).trim_end_matches([quote, '\\']);
-        let start = start.strip_suffix('f').filter(|_| before.contains(quote));
+        let start = ["rf", "fr", "f"].into_iter().find_map(|prefix| start.strip_suffix(prefix));
+        let start = start.filter(|_| before.contains(quote));
         start.is_some_and(|start| start.is_empty() || start.ends_with([' ', '\n', '(', '[', ',', '=', '+']))
     };
     let is_format = after.split_once(['\'', '"']).is_some_and(|(_, rest)| rest.starts_with(".format("));
@@ -210,6 +230,9 @@ mod tests {
             (&["lr", ""], "", "train {lr}", "values of --each"),
             (&["lr"], "", "train {#}", "the list 'lr'"),
             (&["lr"], "", "train;", "the list 'lr'"),
+            (&["lr"], "", "train 2>&1 | tee log", "several programs"),
+            (&["lr"], "", "cd a && train && echo done", "several programs"),
+            (&["n"], "", "seq {n} | xargs -I{} echo {}", "write {=}"),
             (&["lr"], "", "train # slowly", "the list 'lr'"),
             (&["lr"], r#"{"a": {}}"#, "train;", "the list 'lr'"),
             (&["lr"], "", "train run{1}", "no placeholder {1}"),
@@ -230,6 +253,8 @@ mod tests {
             (&["lr", "seed"], "", "train {#} $TOMBOLO_VALUE", false),
             (&["lr", "seed"], "s{seed}", "train {lr}", true),
             (&["lr"], "{}", "train {lr}", false),
+            (&["lr"], "", r"cd a && train 'b|c' d\; 2>&1", false),
+            (&["n"], "", "seq {n} | xargs -I{=} echo {=}", false),
             (&["lr"], "{}", "train;", true),
             (&[""], "{}", "train {}", true),
             (&[], "{#}", "train", true),

@@ -10,9 +10,9 @@ use clap::{Command, CommandFactory as _};
 use crate::cli::Cli;
 
 /// The commands that `tombolo --help` lists, beginning with those that a newcomer needs.
-const EVERYDAY: [&str; 16] = [
+const EVERYDAY: [&str; 15] = [
     "lend", "join", "job", "shell", "submit", "machines", "pool", "ps", "logs", "exec", "delete", "status", "doctor",
-    "ui", "demo", "init",
+    "ui", "demo",
 ];
 /// The example that follows them.
 const SWEEP: &str = "job run --in . --out results --each lr=1,2 -- python train.py {lr}";

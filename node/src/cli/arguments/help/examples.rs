@@ -80,7 +80,6 @@ const EXAMPLES: &[(&str, &[Example])] = &[
                 "Run a sweep, with a task for each value",
                 "job run --in . --out results --each lr=0.1,0.01 -- python train.py {lr}",
             ),
-            ("Run a task for each line of a file", "job run --in . --each urls.txt -- python check.py {}"),
             ("Choose the image, and ask for a GPU", "job run --image pytorch/pytorch --gpu 1 -- nvidia-smi"),
         ],
     ),
