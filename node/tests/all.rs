@@ -27,6 +27,7 @@ mod first_steps;
 mod fluidos;
 mod folders;
 mod gateway;
+mod guesses;
 mod http;
 mod id_resolution;
 mod init;

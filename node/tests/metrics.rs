@@ -23,6 +23,13 @@ async fn scrape(node: &Node) -> String {
     request.send().await.unwrap().error_for_status().unwrap().text().await.unwrap()
 }
 
+/// Returns the bytes that a node has sent and received under contracts.
+pub(crate) async fn traffic(node: &Node) -> f64 {
+    let metrics = scrape(node).await;
+    let bytes = |direction| value(&metrics, &format!("tombolo_router_bytes_total{{direction=\"{direction}\"}}"));
+    bytes("to_provider") + bytes("to_consumer")
+}
+
 fn value(metrics: &str, name: &str) -> f64 {
     let line = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     line.unwrap_or_else(|| panic!("no {name} in\n{metrics}")).parse().unwrap()

@@ -1,7 +1,7 @@
 //! Tables and counts for other crates.
 
 use kernel::{AllocationId, ContractId, Key, NodeId, Resources, Time};
-use manager_messages::RemoteData;
+use manager_messages::{Holder, RemoteData};
 use rear_proto::user::UserName;
 
 use super::Manager;
@@ -80,6 +80,17 @@ impl Manager {
             None => Default::default(),
         };
         Some(Key::derive("end customer", &[order.buyer.as_bytes(), &partner, &node]))
+    }
+
+    /// Does the same for the user at that node. Without a user, the node counts as one.
+    pub fn end_user(&self, contract: &ContractId) -> Option<Key> {
+        let node = self.end_borrower(contract)?;
+        let order = &self.contracts.get(contract)?.order;
+        let holder = order.options.holder.unwrap_or_else(|| Holder::new(order.buyer, order.options.user));
+        if holder.is_of(None) {
+            return Some(node);
+        }
+        Some(Key::derive("end user", &[node.as_bytes(), holder.user.as_bytes()]))
     }
 
     /// Returns the resources that other members have ordered for a user from or through this node.

@@ -70,7 +70,7 @@ pub(crate) async fn list(state: State) -> Result<Page<Vec<Revision>>, Problem> {
                         state: state.into(),
                         reason,
                         bytes: revision.size(),
-                        present_bytes: library.present(&revision.blobs),
+                        present_bytes: library.stored_bytes(&revision.blobs),
                         digest: revision.manifest(),
                         from: revision.from.as_ref().map(name),
                         licence: release.map(|release| release.licence.clone()),

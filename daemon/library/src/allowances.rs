@@ -1,11 +1,12 @@
 //! Decides whether the files of a borrower's workload may enter this node's library.
 //!
 //! The *room* is the space that the owner's files leave. Borrowers together leave one part of it to the owner. A single borrower, and
-//! any contract beyond its allowance, leaves another part to the other borrowers. A file counts once, however many workloads use it.
+//! any contract beyond its allowance, leaves another part to the other borrowers. A file counts once for each
+//! [sender](crate::senders), however many of its workloads use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{Digest, NodeId, Span};
+use kernel::{Digest, Key, NodeId, Span};
 use rear_proto::{Code, Refusal, data::StorageBudget};
 use vfabric::messages::Instance;
 
@@ -18,8 +19,9 @@ pub struct FileLimits {
     pub kept_share: u8,
 }
 
-/// Blobs with the sizes that manifests state. A false size makes another entry, so it can't change the account of others.
-pub(super) type Blobs = BTreeSet<(Digest, u64)>;
+/// Blobs with their senders, and the sizes that manifests state. A false size makes another entry, so it can't change the account of
+/// others.
+pub(super) type Blobs = BTreeSet<(Key, Digest, u64)>;
 
 /// A workload of a borrower.
 #[derive(Debug, Clone)]
@@ -123,7 +125,7 @@ pub(super) fn for_one(room: u64, kept_share: u8) -> u64 {
 }
 
 fn bytes(blobs: &Blobs) -> u64 {
-    blobs.iter().fold(0, |sum, (_, size)| sum.saturating_add(*size))
+    blobs.iter().fold(0, |sum, (_, _, size)| sum.saturating_add(*size))
 }
 
 /// Returns a size for people.
@@ -152,7 +154,7 @@ mod tests {
             budget: None,
             storage,
         };
-        let wanted = [(Digest::of(file.as_bytes()), size)];
+        let wanted = [(Key([borrower; 16]), Digest::of(file.as_bytes()), size)];
         let limits = FileLimits { least_allowance: 20, kept_share: 10 };
         claims.add(&by, &wanted.into(), ROOM, limits).err().map(|refusal| refusal.text())
     }
@@ -206,7 +208,8 @@ mod tests {
         assert_eq!(claim(&mut claims, 1, 1, ROOM, "first", 450), None);
         assert_eq!(claim(&mut claims, 2, 2, ROOM, "second", 450), None);
         assert!(claim(&mut claims, 3, 3, ROOM, "third", 1).is_some_and(|why| why.contains("other borrowers")));
-        assert_eq!(claim(&mut claims, 3, 3, 0, "first", 450), None, "a file that is here takes no more room");
+        assert_eq!(claim(&mut claims, 1, 4, 0, "first", 450), None, "its own file takes no more room");
+        assert_eq!(claim(&mut claims, 3, 3, 0, "first", 450), claim(&mut claims, 3, 3, 0, "other", 450));
         claims.retain(&BTreeSet::new());
         assert_eq!(claim(&mut claims, 3, 3, 0, "third", 800), None);
     }
@@ -216,10 +219,10 @@ mod tests {
         let mut claims = Claims::default();
         let fits = [(1, 1), (2, 1), (3, 2)].map(|(contract, budget)| {
             let instance = Instance { allocation: AllocationId([contract; 16]), workload: "web".to_owned() };
-            let budget = Some(StorageBudget::new(kernel::Key([budget; 16]), 100, 0));
+            let budget = Some(StorageBudget::new(Key([budget; 16]), 100, 0));
             let by = Claimant { instance, borrower: NodeId([1; 32]), program: Digest::of(b""), storage: 0, budget };
             let limits = FileLimits { least_allowance: 20, kept_share: 10 };
-            claims.add(&by, &[(Digest::of(&[contract]), 60)].into(), ROOM, limits).is_ok()
+            claims.add(&by, &[(Key([1; 16]), Digest::of(&[contract]), 60)].into(), ROOM, limits).is_ok()
         });
         assert_eq!(fits, [true, false, true]);
     }

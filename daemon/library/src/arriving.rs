@@ -7,11 +7,13 @@ use driver::library::FileBytes;
 use futures::stream;
 use rear_proto::library::Blob;
 
+use crate::senders::Needed;
+
 /// How long a reader waits before checking for new bytes.
 const READ_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the bytes of a blob. The stream waits for missing ones as long as `copy` is alive.
-pub(super) fn bytes(store: &Store, Blob { digest, size }: Blob, copy: Weak<Vec<Blob>>) -> FileBytes {
+pub(super) fn bytes(store: &Store, Blob { digest, size }: Blob, copy: Weak<Needed>) -> FileBytes {
     let reader = store.arriving(blob_store::Blob { digest, size });
     Box::pin(stream::try_unfold((reader, copy), |(mut reader, copy)| async move {
         loop {

@@ -8,7 +8,7 @@ use blob_store::{
 };
 use driver::Stream;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use kernel::{Digest, NodeId, Span};
+use kernel::{Digest, Key, NodeId, Span};
 use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, LibraryAnswer, LibraryRequest, MAX_PIECE},
@@ -70,7 +70,7 @@ impl Library {
     pub(super) async fn copy_from(&self, nodes: &[NodeId], item: &ItemName, blob: Blob) -> Result<(), Refusal> {
         let mut result = Err(Refusal::new(Code::Unavailable, "no supernode that might have the file is connected"));
         for node in nodes {
-            result = self.copy_blob(&Node(self, *node), item, blob).await.map(drop);
+            result = self.copy_blob(&Node(self, *node), None, item, blob).await.map(drop);
             if result.is_ok() {
                 break;
             }
@@ -78,17 +78,25 @@ impl Library {
         result
     }
 
-    /// Copies a blob. After a failure, the next call continues. Returns whether a part of it was here before.
+    /// Copies a blob. After a failure, the next call continues. Returns whether a part of it was here before. With a
+    /// `sender`, only the bytes that it has sent count.
     ///
     /// # Errors
     /// The first failure.
-    pub(super) async fn copy_blob(&self, source: &dyn Source, item: &ItemName, blob: Blob) -> Result<bool, Refusal> {
-        let _lock = self.0.blob_locks.wait(blob.digest).await;
-        let was_known = self.0.store.received(blob.digest) > 0;
-        let mut finished = self.copy_rest(source, item, blob).await?;
+    pub(super) async fn copy_blob(
+        &self,
+        source: &dyn Source,
+        sender: Option<Key>,
+        item: &ItemName,
+        blob: Blob,
+    ) -> Result<bool, Refusal> {
+        let store = self.0.store.for_sender(sender);
+        let _lock = self.0.blob_locks.wait(store.copy_name(blob.digest)).await;
+        let was_known = store.received(blob.digest) > 0;
+        let mut finished = self.copy_rest(source, sender, item, blob).await?;
         // The earlier bytes may be the wrong ones, from another source.
         if was_known && matches!(finished, Err(StoreError::OtherContent { .. })) {
-            finished = self.copy_rest(source, item, blob).await?;
+            finished = self.copy_rest(source, sender, item, blob).await?;
         }
         finished.map(|_| was_known).map_err(|error| refusal_of(&error))
     }
@@ -97,10 +105,11 @@ impl Library {
     async fn copy_rest(
         &self,
         source: &dyn Source,
+        sender: Option<Key>,
         item: &ItemName,
         blob: Blob,
     ) -> Result<Result<blob_store::Blob, StoreError>, Refusal> {
-        let copy = self.begin_copy(blob).await?;
+        let copy = self.begin_copy(sender, blob).await?;
         let mut running = FuturesUnordered::new();
         let mut streams = 1_usize;
         loop {
@@ -180,7 +189,7 @@ impl Library {
     }
 
     /// Returns how many bytes of some blobs are here.
-    pub fn present(&self, blobs: &[Blob]) -> u64 {
+    pub fn stored_bytes(&self, blobs: &[Blob]) -> u64 {
         blobs.iter().map(|blob| self.0.store.received(blob.digest)).sum()
     }
 }

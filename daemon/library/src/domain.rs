@@ -82,7 +82,7 @@ impl Library {
         };
         // The next call continues.
         tokio::time::timeout(time, copying).await.unwrap_or(Ok(()))?;
-        Ok((blobs.iter().map(|blob| blob.size).sum(), self.present(&blobs)))
+        Ok((blobs.iter().map(|blob| blob.size).sum(), self.stored_bytes(&blobs)))
     }
 
     /// Makes sure that a blob of the domain's library is on this machine.

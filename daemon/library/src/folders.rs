@@ -143,6 +143,7 @@ impl Library {
         self.note_replaceable(manifests).await;
         self.remove_unused(Store::drop_replaced).await;
         self.change_folders(FolderCommand::Removed(keys)).await;
+        self.release_spare_blobs().await;
     }
 }
 

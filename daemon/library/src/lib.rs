@@ -22,6 +22,7 @@
 //! | `folders.rs` | measures and removes the files of mounted folders, as the manager decides |
 //! | `transfers.rs` | follows how far providers have got with the files of this node's workloads |
 //! | `arriving.rs` | streams the files of an image while they are being copied |
+//! | `senders.rs` | keeps borrowers from learning what others have sent |
 //! | `allowances.rs` | limits the files of borrowers |
 //! | `shares.rs` | limits the files of users |
 //! | `users.rs` | keeps users from each other's files |
@@ -43,6 +44,7 @@ mod proofs;
 mod publish;
 mod registry;
 mod resumable;
+mod senders;
 mod serve;
 mod shares;
 mod tags;
@@ -66,7 +68,7 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use daemon_http::partners::tls::GatewayIdentity;
 use daemon_schema::LibraryRoom;
 use futures::future::BoxFuture;
-use kernel::{Digest, DomainKey, NodeId, Time};
+use kernel::{Digest, DomainKey, Key, NodeId, Time};
 use library::SubscriptionId;
 use parking_lot::Mutex;
 use rear_proto::{
@@ -203,7 +205,7 @@ impl Library {
                 tokio::time::sleep(CLEAN_INTERVAL).await;
                 self.remove_unused(Store::clean).await;
                 self.forget_unused().await;
-                self.forget_removed_blobs().await;
+                self.release_spare_blobs().await;
             }
         })
     }
@@ -273,11 +275,15 @@ impl Library {
     }
 
     /// Begins or continues the copy of a blob from another node.
-    async fn begin_copy(&self, Blob { digest, size }: Blob) -> Result<Arc<blob_store::Copy>, Refusal> {
-        if self.0.store.size(digest).is_none() {
+    async fn begin_copy(
+        &self,
+        sender: Option<Key>,
+        Blob { digest, size }: Blob,
+    ) -> Result<Arc<blob_store::Copy>, Refusal> {
+        let store = self.0.store.for_sender(sender);
+        if store.received(digest) < size {
             self.make_room(Some(size)).await;
         }
-        let store = self.0.store.clone();
         let now = self.0.clock.read();
         on_disk(move || store.begin_copy(digest, size, now)).await.map(Arc::new)
     }
@@ -294,14 +300,15 @@ impl Library {
             let wanted: Vec<_> = wanted_manifests(managers).collect();
             let mounted: Vec<_> =
                 hosted_manifests(managers).chain(managers.library.folders().kept_manifests()).collect();
-            (managers.library.blobs().collect::<BTreeSet<Digest>>(), mounted, wanted)
+            (managers.library.blobs().collect::<BTreeSet<Digest>>(), mounted, wanted, senders::sent_manifests(managers))
         };
         let _cleaning = self.0.cleaning.lock().await;
-        let Ok((mut needed, mounted, wanted)) = self.0.agent.read(query).await else { return };
+        let Ok((mut needed, mounted, wanted, sent)) = self.0.agent.read(query).await else { return };
         let store = self.0.store.clone();
         let now = self.0.clock.read();
         let cleaning = move || {
             with_contents(&store, wanted, &mut needed);
+            senders::with_copies(&store, sent, &mut needed);
             let mounted = with_contents(&store, mounted, &mut needed);
             let mut unused = store.trees().into_iter().filter(|tree| !mounted.contains(tree));
             unused.try_for_each(|tree| store.remove_tree(tree))?;

@@ -31,7 +31,7 @@ impl Library {
             return Ok(None);
         }
         if let Some(user) = user {
-            self.make_room_in_share(user, blob.digest, blob.size).await?;
+            self.make_room_in_share(Held { user, digest: blob.digest, bytes: blob.size, is_complete: false }).await?;
         }
         let received = self.unfinished_bytes(user, blob.digest).await;
         let needed = blob.size.saturating_sub(received);

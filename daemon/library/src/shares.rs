@@ -55,7 +55,7 @@ impl Library {
         digests: BTreeSet<Digest>,
         room: LibraryRoom,
     ) -> Result<LibraryRoom, Refusal> {
-        let share = self.share(user, digests).await?;
+        let share = self.share(user, digests, None).await?;
         Ok(LibraryRoom {
             size: room.size.min(share.limit),
             available: room.available.min(share.available()),
@@ -66,21 +66,22 @@ impl Library {
 
     /// Returns the most bytes that a user may add.
     pub(crate) async fn available_in_share(&self, user: UserName) -> Result<u64, Refusal> {
-        Ok(self.share(user, BTreeSet::new()).await?.available())
+        Ok(self.share(user, BTreeSet::new(), None).await?.available())
     }
 
     /// Counts a blob towards a user's share, if it fits.
     pub(crate) async fn admit(&self, held: Held) -> Result<(), Refusal> {
         // Each of several uploads must see those before it.
         let _turn = self.0.blob_locks.wait(Digest::of(held.user.as_str().as_bytes())).await;
-        self.make_room_in_share(held.user, held.digest, held.bytes).await?;
+        self.make_room_in_share(held).await?;
         self.change_folders(FolderCommand::Hold(vec![held])).await;
         Ok(())
     }
 
     /// Drops a user's unused folders and images until a blob fits into both the user's share and the library. Drops none if it can't
     /// fit into the share.
-    pub(crate) async fn make_room_in_share(&self, user: UserName, digest: Digest, bytes: u64) -> Result<(), Refusal> {
+    pub(crate) async fn make_room_in_share(&self, blob: Held) -> Result<(), Refusal> {
+        let Held { user, digest, bytes, is_complete } = blob;
         let store = &self.0.store;
         let others = self.held_by(user).await.into_iter().filter(|held| held.digest != digest);
         let total = others.fold(bytes, |sum, held| sum.saturating_add(held.bytes));
@@ -88,13 +89,13 @@ impl Library {
             return Ok(());
         }
         loop {
-            let share = self.share(user, BTreeSet::from([digest])).await?;
+            let share = self.share(user, BTreeSet::from([digest]), is_complete.then_some(digest)).await?;
             if share.needed.saturating_add(bytes) > share.limit {
                 return Err(beyond_share(bytes, share.available()));
             }
             let fits_share = bytes + share.cached <= share.available();
             self.change_folders(FolderCommand::Release(share.spare)).await;
-            let arrived = store.size(digest).unwrap_or(self.unfinished_bytes(Some(user), digest).await);
+            let arrived = if is_complete { bytes } else { self.unfinished_bytes(Some(user), digest).await };
             let missing = bytes.saturating_sub(arrived);
             if !store.fits(missing) {
                 self.remove_unused(Store::drop_replaced).await;
@@ -125,20 +126,22 @@ impl Library {
         })
         .await?;
         self.remove_unused(Store::drop_replaced).await;
-        self.forget_removed_blobs().await;
+        let used = self.0.agent.read(move |managers, _| manifests_of(managers, user)).await;
+        let used = self.blobs_behind(used.map_err(|_| Code::Unavailable)?).await?;
+        let mut unused = self.held_by(user).await;
+        unused.retain(|held| !used.contains(&held.digest));
+        self.change_folders(FolderCommand::Release(unused)).await;
         Ok(())
     }
 
-    /// Forgets who has sent the blobs that are gone.
-    pub(crate) async fn forget_removed_blobs(&self) {
-        let mut all: Vec<Held> = self.read_folders(|folders| folders.held().copied().collect()).await;
-        let store = self.0.store.clone();
-        let finding = on_disk(move || {
-            all.retain(|held| store.length(upload_of(held)).is_err() && store.size(held.digest).is_none());
-            Ok(all)
-        });
-        if let Some(gone) = finding.await.ok().filter(|gone| !gone.is_empty()) {
-            self.change_folders(FolderCommand::Release(gone)).await;
+    /// Takes away from users the blobs that are gone, or that only stay for others. Finding one would reveal that somebody has it.
+    pub(crate) async fn release_spare_blobs(&self) {
+        let users: BTreeSet<_> = self.read_folders(|folders| folders.held().map(|held| held.user).collect()).await;
+        for user in users {
+            let spare = self.share(user, BTreeSet::new(), None).await.unwrap_or_default().spare;
+            if !spare.is_empty() {
+                self.change_folders(FolderCommand::Release(spare)).await;
+            }
         }
     }
 
@@ -146,7 +149,8 @@ impl Library {
         self.read_folders(move |folders| folders.held().filter(|held| held.user == user).copied().collect()).await
     }
 
-    async fn share(&self, user: UserName, sending: BTreeSet<Digest>) -> Result<Share, Refusal> {
+    /// `sent` is a blob that has just arrived from the user, and isn't held yet.
+    async fn share(&self, user: UserName, sending: BTreeSet<Digest>, sent: Option<Digest>) -> Result<Share, Refusal> {
         let held = self.held_by(user).await;
         let query = move |managers: &Managers, _| {
             let folders = managers.library.folders();
@@ -166,7 +170,7 @@ impl Library {
         on_disk(move || {
             with_contents(&store, wanted, &mut staying);
             let counted = held.iter().filter(|held| held.is_complete && held.bytes > 0).map(|held| held.digest);
-            let mut room = store.free_without(now, &staying, &counted.chain(sending.iter().copied()).collect());
+            let mut room = store.free_without(now, &staying, &counted.chain(sent).collect());
             let mut share = Share::default();
             for held in held {
                 let received = store.length(upload_of(&held)).ok();

@@ -22,6 +22,19 @@ impl Library {
         self.touch(digest)
     }
 
+    /// Returns those of some blobs that a user may use.
+    ///
+    /// # Errors
+    /// If the node is shutting down.
+    pub async fn accessible(
+        &self,
+        user: Option<UserName>,
+        digests: BTreeSet<Digest>,
+    ) -> Result<BTreeSet<Digest>, Refusal> {
+        let Some(user) = user else { return Ok(digests) };
+        Ok(&digests - &self.foreign(user, digests.clone()).await?)
+    }
+
     /// Checks that a user may use some blobs.
     ///
     /// # Errors
@@ -78,7 +91,7 @@ impl Library {
         let new = self.foreign(user, self.blobs_behind(vec![manifest]).await?).await?;
         if !new.is_empty() {
             // Files that just fit mustn't fail for their manifest, so this only counts from now on.
-            self.make_room_in_share(user, manifest, 0).await?;
+            self.make_room_in_share(Held { user, digest: manifest, bytes: 0, is_complete: true }).await?;
             self.hold(user, new, |digest| self.0.store.size(digest).unwrap_or(0)).await;
         }
         Ok(())

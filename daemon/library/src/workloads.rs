@@ -1,7 +1,7 @@
 //! Gets images and files for the workloads on this node from the libraries of their borrowers.
 //!
-//! Blobs of all borrowers are in one store, so that nothing is copied twice. But a digest is no permission: for a blob that is
-//! here already, the borrower must prove that it has the blob, too.
+//! Blobs of all borrowers are in one store, and [`senders`] decides which of them a borrower needn't send. A digest is no permission,
+//! so it must prove that it has those, too.
 
 mod mounting;
 
@@ -40,6 +40,7 @@ use super::{
     copy::{STREAMS, Source, fetch_manifest, parse},
     logins, on_disk, platforms,
     proofs::Holders,
+    senders::{self, Needed, Sender},
 };
 
 /// The layers or archives that a workload gets at once. Each is hashed on one core, and starts with a single stream.
@@ -71,7 +72,7 @@ struct Parts {
 }
 
 /// The blobs of the copies under way, by workload and reference.
-type Copies = BTreeMap<(String, String), Weak<Vec<Blob>>>;
+type Copies = BTreeMap<(String, String), Weak<Needed>>;
 
 /// The borrower of a workload.
 struct BorrowerChannel<'a> {
@@ -81,6 +82,7 @@ struct BorrowerChannel<'a> {
     /// The same for all its contracts; `None` if it can't be told from the other borrowers of a relay.
     id: Option<Key>,
     lodger: Lodger,
+    sender: Key,
     /// Leaves most of the contract's streams for other requests.
     pieces: Semaphore,
 }
@@ -93,7 +95,7 @@ struct Revision<'a> {
     digest: Digest,
     manifest: Manifest,
     /// Drivers can follow their copy until this is dropped.
-    blobs: Arc<Vec<Blob>>,
+    blobs: Arc<Needed>,
 }
 
 impl Revision<'_> {
@@ -159,7 +161,8 @@ impl driver::library::Library for WorkloadLibrary {
         let revision = parts.find(id, reference).await?;
         let layers = revision.manifest.layers.iter().map(|layer| layer.digest.to_string()).collect();
         let file = |blob: &Blob| {
-            let bytes = arriving::bytes(parts.library.store(), *blob, Arc::downgrade(&revision.blobs));
+            let store = parts.library.store().for_sender(revision.blobs.sender_of(blob.digest));
+            let bytes = arriving::bytes(&store, *blob, Arc::downgrade(&revision.blobs));
             (blob.digest.to_string(), (blob.size, bytes))
         };
         let files = revision.blobs.iter().map(file).collect();
@@ -190,7 +193,7 @@ impl driver::library::Library for WorkloadLibrary {
         let mut access = RegistryAccess::default();
         let Some(instance) = Instance::parse(id) else { return access };
         let parts = self.0.wait().await;
-        let grant = match parts.borrower(instance.clone()).await {
+        let grant = match parts.borrower(instance.clone(), None).await {
             Ok(None) => parts.library.grant(Placement::Local(instance.allocation), instance.workload).await,
             Ok(Some(borrower)) => {
                 access.borrower = Some(borrower.claimant.borrower);
@@ -209,7 +212,7 @@ impl driver::library::Library for WorkloadLibrary {
         let parts = self.0.get()?;
         let key = (id.to_owned(), reference.to_owned());
         let blobs = parts.copies.lock().get(&key)?.upgrade()?;
-        Some((parts.library.present(&blobs), blobs.iter().fold(0, |sum, blob| blob.size.saturating_add(sum))))
+        Some((parts.library.present(&blobs), blobs.size()))
     }
 }
 
@@ -224,30 +227,30 @@ fn without_scattered(item: &ItemName, mut manifest: Manifest) -> Manifest {
 }
 
 impl Parts {
-    /// Returns the borrower of an instance; `None` for this node's own.
-    async fn borrower(&self, instance: Instance) -> Result<Option<BorrowerChannel<'_>>, Refusal> {
+    /// Returns the borrower of an instance, as the sender of an item; `None` for this node's own.
+    async fn borrower(
+        &self,
+        instance: Instance,
+        item: Option<ItemName>,
+    ) -> Result<Option<BorrowerChannel<'_>>, Refusal> {
         let sold = self.library.0.agent.read(move |managers, _| {
-            let (contract, (borrower, partition)) = managers
-                .vfabric
-                .provider()
-                .contract_of(&instance)
-                .zip(managers.vfabric.provider().borrower_of(&instance))?;
+            let sender = Sender::of(managers, &instance, item.as_ref())?;
+            let (borrower, partition) = managers.vfabric.provider().borrower_of(&instance)?;
             let deployment = managers.vfabric.provider().deployment_of(&instance);
             let program =
                 Digest::of(&serde_json::to_vec(&deployment.map(|deployment| &deployment.program)).unwrap_or_default());
             let budget = managers.vfabric.provider().budget_of(&instance);
-            let share = managers.rear.allocation(&instance.allocation).and_then(|allocation| allocation.share());
-            let lodger = share.map_or(Lodger::Node(borrower), |share| Lodger::Partner(share.partner));
             let claimant = Claimant { instance, borrower, program, budget, storage: partition.storage.to_units() };
-            Some((contract, claimant, managers.contract.end_borrower(&contract), lodger))
+            Some((sender, claimant))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        Ok(sold.map(|(contract, claimant, id, lodger)| BorrowerChannel {
+        Ok(sold.map(|(Sender { contract, id, lodger, key }, claimant)| BorrowerChannel {
             borrowers: &*self.borrowers,
             contract,
             claimant,
             id,
             lodger,
+            sender: key,
             pieces: Semaphore::new(STREAMS),
         }))
     }
@@ -260,7 +263,7 @@ impl Parts {
             reference.manifest().ok_or_else(|| Refusal::new(Code::Malformed, "the reference has no digest"))?;
         let item = &reference.item;
         let instance = Instance::parse(id).ok_or(Code::Malformed)?;
-        let borrower = self.borrower(instance.clone()).await?;
+        let borrower = self.borrower(instance.clone(), Some(item.clone())).await?;
 
         let manifest = self.manifest(borrower.as_ref(), item, digest).await?;
         if let (Some(borrower), Kind::Image | Kind::Index) = (&borrower, &manifest.kind) {
@@ -280,15 +283,28 @@ impl Parts {
         } else {
             (digest, manifest)
         };
-        let blobs =
-            Arc::new(manifest.blobs().into_iter().map(|(digest, size)| Blob { digest, size }).collect::<Vec<_>>());
+        let blobs = Arc::new(self.needed(borrower.as_ref(), manifest.blobs()).await?);
         self.show_progress(key, &blobs);
         Ok(Revision { borrower, item: reference.item, digest, manifest, blobs })
     }
 
+    async fn needed(
+        &self,
+        borrower: Option<&BorrowerChannel<'_>>,
+        sizes: BTreeMap<Digest, u64>,
+    ) -> Result<Needed, Refusal> {
+        let blobs = sizes.iter().map(|(&digest, &size)| Blob { digest, size }).collect();
+        let Some(&BorrowerChannel { lodger, sender, .. }) = borrower else {
+            return Ok(Needed { blobs, sender: None, public: BTreeSet::new() });
+        };
+        let digests = sizes.into_keys().collect();
+        let public = self.library.0.agent.read(move |managers, _| senders::readable(managers, lodger, &digests));
+        Ok(Needed { blobs, sender: Some(sender), public: public.await.map_err(|_| Code::Unavailable)? })
+    }
+
     /// Makes sure that all blobs of a revision are here, and that the workload's borrower has them.
     async fn bring(&self, revision: &Revision<'_>) -> Result<(), Refusal> {
-        let blobs = stream::iter(revision.blobs.to_vec()).map(Ok);
+        let blobs = stream::iter(revision.blobs.blobs.clone()).map(Ok);
         blobs.try_for_each_concurrent(BLOBS_AT_ONCE, |blob| self.bring_blob(revision, blob)).await
     }
 
@@ -298,12 +314,12 @@ impl Parts {
             // The workload keeps the blob. Touching it would also keep it for an hour after that has been deleted.
             None if self.library.store().size(blob.digest).is_some() => Ok(()),
             None => self.library.bring(&revision.item, blob).await,
-            Some(borrower) => self.receive(borrower, &revision.item, blob).await,
+            Some(borrower) => self.receive(borrower, revision, blob).await,
         }
     }
 
     /// Lets drivers follow a copy until its list of blobs is dropped.
-    fn show_progress(&self, key: (String, String), blobs: &Arc<Vec<Blob>>) {
+    fn show_progress(&self, key: (String, String), blobs: &Arc<Needed>) {
         let mut copies = self.copies.lock();
         copies.retain(|_, blobs| blobs.strong_count() > 0);
         copies.insert(key, Arc::downgrade(blobs));
@@ -323,9 +339,8 @@ impl Parts {
         let manifest = without_scattered(item, parse(&bytes)?);
         // Of an index, only one manifest follows.
         let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
-        let mut wanted: Blobs = blobs.iter().map(|(digest, size)| (*digest, *size)).collect();
-        wanted.insert((digest, bytes.len() as u64));
-        self.claim(&borrower.claimant, wanted, (digest, manifest.unpacked_size())).await?;
+        let needed = self.needed(Some(borrower), blobs.clone()).await?;
+        self.claim(borrower, &needed, Blob { digest, size: bytes.len() as u64 }, manifest.unpacked_size()).await?;
         self.library.make_room(Some(bytes.len() as u64)).await;
         // A cleaning that has begun before knows nothing of this manifest; later ones keep its blobs.
         let _cleaning = self.library.0.cleaning.lock().await;
@@ -341,32 +356,38 @@ impl Parts {
         on_disk(storing).await.map(|()| manifest)
     }
 
-    /// Counts blobs towards the allowance of a workload's contract, unless revisions of this library have them. `unpacked`
-    /// has the digest of their manifest, and the space that its unpacked files will take.
-    async fn claim(&self, by: &Claimant, mut wanted: Blobs, unpacked: (Digest, u64)) -> Result<(), Refusal> {
+    /// Counts blobs towards the allowance of a workload's contract, with their manifest and the space that its unpacked files
+    /// will take. Those that this library has for the borrower don't count.
+    async fn claim(
+        &self,
+        borrower: &BorrowerChannel<'_>,
+        needed: &Needed,
+        manifest: Blob,
+        unpacked_bytes: u64,
+    ) -> Result<(), Refusal> {
+        let by = &borrower.claimant;
         let mut claims = self.claims.lock().await;
         let store = self.library.store();
-        let digests: BTreeSet<Digest> = wanted.iter().map(|(digest, _)| *digest).collect();
-        let known = self.library.0.agent.read(move |managers, _| {
-            let hosted = managers.vfabric.provider().borrowers_instances().map(|(_, instance)| instance).collect();
-            (hosted, managers.library.blobs().filter(|digest| digests.contains(digest)).collect::<BTreeSet<_>>())
+        let hosted = self.library.0.agent.read(move |managers, _| {
+            managers.vfabric.provider().borrowers_instances().map(|(_, instance)| instance).collect()
         });
-        let (hosted, own) = known.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        wanted.retain(|(digest, size)| !own.contains(digest) || store.size(*digest) != Some(*size));
-        claims.retain(&hosted);
+        claims.retain(&hosted.await.map_err(|_| Refusal::from(Code::Unavailable))?);
         claims.forget_former(by);
+        let is_stored = |blob: &Blob| store.size(blob.digest) == Some(blob.size);
+        let counted = needed.iter().filter(|blob| !needed.public.contains(&blob.digest) || !is_stored(blob));
+        let counted: Vec<_> = counted.chain([&manifest]).collect();
         // Workloads from before a restart keep their files, also if the room has shrunk since.
-        let is_here =
-            wanted.iter().all(|(digest, size)| store.size(*digest) == Some(*size) && !store.is_guest(*digest));
-        let (manifest, unpacked_bytes) = unpacked;
+        let is_here = counted.iter().all(|blob| is_stored(blob) && !store.is_guest(blob.digest))
+            && self.library.present(needed) == needed.size();
+        let mut wanted: Blobs = counted.iter().map(|blob| (borrower.sender, blob.digest, blob.size)).collect();
         if unpacked_bytes > 0 {
-            wanted.insert(unpacked);
+            wanted.insert((borrower.sender, manifest.digest, unpacked_bytes));
         }
-        if is_here && (unpacked_bytes == 0 || store.unpacked_size(manifest).is_some()) {
+        if is_here && (unpacked_bytes == 0 || store.unpacked_size(manifest.digest).is_some()) {
             claims.note(by, &wanted);
             return Ok(());
         }
-        let mut digests = claims.all(&wanted).into_iter().map(|(digest, _)| digest).collect();
+        let mut digests = claims.all(&wanted).into_iter().map(|(_, digest, _)| digest).collect();
         if claims.add(by, &wanted, store.room_with(&digests), self.limits).is_ok() {
             return Ok(());
         }
@@ -377,9 +398,15 @@ impl Parts {
     }
 
     /// Copies a blob from a borrower. If it was here before, checks that the borrower has it.
-    async fn receive(&self, borrower: &BorrowerChannel<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
+    async fn receive(
+        &self,
+        borrower: &BorrowerChannel<'_>,
+        revision: &Revision<'_>,
+        blob: Blob,
+    ) -> Result<(), Refusal> {
+        let item = &revision.item;
         let holder = borrower.id.map(|id| (id, blob.digest));
-        let was_here = self.library.copy_blob(borrower, item, blob).await?;
+        let was_here = self.library.copy_blob(borrower, revision.blobs.sender_of(blob.digest), item, blob).await?;
         let needs_proof = was_here && !holder.is_some_and(|holder| self.holders.lock().contains(&holder));
         if needs_proof && !self.library.has_blob(borrower, item, blob).await? {
             return Err(Refusal::new(

@@ -30,8 +30,8 @@ pub struct Held {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Borrower {
     /// The same for all its contracts.
-    pub(super) id: Key,
-    pub(super) lodger: Lodger,
+    pub id: Key,
+    pub lodger: Lodger,
     /// The digest of the secret with which it deletes the folder.
     pub(super) lock: Digest,
     /// What this node returns to confirm that deletion.

@@ -144,6 +144,7 @@ impl Store {
         let leaving = if grace < BLOB_GRACE { &state.guests - keep } else { BTreeSet::new() };
         let uploads = clean_uploads(&mut state, &mut removal, now);
         let copies = clean_copies(&mut state, &mut removal, now, keep, &leaving);
+        clean_receipts(&mut state, &mut removal, now, keep, grace);
         let transfers = uploads.removed + copies.removed;
         let blobs =
             clean_blobs(&mut state, &mut removal, now, keep, grace, uploads.is_busy || copies.is_busy, &leaving);
@@ -227,6 +228,14 @@ fn clean_copies(
     });
     state.release(freed);
     result
+}
+
+/// Removes the receipts of blobs that would go as guests if nobody else had them.
+fn clean_receipts(state: &mut State, removal: &mut Removal<'_>, now: Time, keep: &BTreeSet<Digest>, grace: Span) {
+    state.receipts.retain(|name, last_use| {
+        let is_recent = idle(last_use, now) < BLOB_GRACE;
+        keep.contains(name) || (is_recent && grace == BLOB_GRACE) || !removal.take(removal.folders.receipt(*name))
+    });
 }
 
 /// Removes unused blobs, and returns their number.

@@ -24,7 +24,7 @@ use crate::{
     state::{KnownCopy, LastUse},
 };
 
-/// One caller's part in the copy of a blob. All callers that copy the same blob share its pieces.
+/// One caller's part in the copy of a blob. All callers that copy the same blob from the same sender share its pieces.
 ///
 /// Tasks can share this value in an [`Arc`]. When it is dropped, its claimed pieces become free for the others, and the
 /// received bytes stay for a day.
@@ -38,6 +38,8 @@ pub struct Copy {
 /// The file beside a copy's bytes.
 #[derive(Serialize, Deserialize)]
 struct Saved {
+    /// Without it, the name of the copy is the digest.
+    digest: Option<Digest>,
     size: u64,
     piece: u64,
     front: u64,
@@ -55,18 +57,25 @@ impl Store {
         let claimant = state.claimants;
         let join = |transfer| Copy { store: self.clone(), transfer, claimant };
         let blob = Blob { digest, size };
-        let path = self.folders.copy(digest);
-        if let Some(known) = self.find(&mut state, digest) {
+        let name = self.copy_name(digest);
+        let path = self.folders.copy(name);
+        if self.may_know(&state, digest)
+            && let Some(known) = self.find(&mut state, digest)
+        {
             if known.size != size {
                 return Err(other_size(known.size));
             }
             known.last_use = Some(now);
+            self.note_receipt(&mut state, digest);
             let pieces = Pieces::new(size, self.piece, u64::MAX, BTreeSet::new());
-            return Ok(join(Arc::new(Transfer::new(blob, path, Stage::Stored, pieces))));
+            return Ok(join(Arc::new(Transfer::new(blob, name, path, Stage::Stored, pieces))));
         }
-        if let Some(known) = state.copies.get_mut(&digest) {
+        if self.sender.is_some() {
+            state.guests.insert(name);
+        }
+        if let Some(known) = state.copies.get_mut(&name) {
             let known_size = known.transfer.blob.size;
-            if known_size == size {
+            if known.transfer.blob == blob {
                 known.callers += 1;
                 return Ok(join(Arc::clone(&known.transfer)));
             }
@@ -78,7 +87,7 @@ impl Store {
                 durable::atomic::remove(&path)
                     .during("remove a partial copy of a blob that has the wrong size", &path)?;
             }
-            state.copies.remove(&digest);
+            state.copies.remove(&name);
             state.release(known_size);
         }
         state.reserve(size)?;
@@ -91,9 +100,9 @@ impl Store {
             return Err(error);
         }
         let pieces = Pieces::new(size, self.piece, 0, BTreeSet::new());
-        let transfer = Arc::new(Transfer::new(blob, path, Stage::Running, pieces));
+        let transfer = Arc::new(Transfer::new(blob, name, path, Stage::Running, pieces));
         let known = KnownCopy { transfer: Arc::clone(&transfer), callers: 1, last_progress: Some(now) };
-        state.copies.insert(digest, known);
+        state.copies.insert(name, known);
         drop(state);
         self.note_copy(&transfer).inspect_err(|_| self.drop_copy(&transfer))?;
         Ok(join(transfer))
@@ -102,10 +111,13 @@ impl Store {
     /// Returns how many bytes of a blob are here: all, those of its unfinished copy, or none.
     pub fn received(&self, digest: Digest) -> u64 {
         let mut state = self.state.lock();
-        if let Some(blob) = self.find(&mut state, digest) {
+        if self.may_know(&state, digest)
+            && let Some(blob) = self.find(&mut state, digest)
+        {
             return blob.size;
         }
-        let Some(transfer) = state.copies.get(&digest).map(|known| Arc::clone(&known.transfer)) else { return 0 };
+        let name = self.copy_name(digest);
+        let Some(transfer) = state.copies.get(&name).map(|known| Arc::clone(&known.transfer)) else { return 0 };
         drop(state);
         transfer.received()
     }
@@ -113,7 +125,7 @@ impl Store {
     /// Ends a copy without a blob.
     fn drop_copy(&self, transfer: &Arc<Transfer>) {
         let mut state = self.state.lock();
-        if !state.copies.get(&transfer.blob.digest).is_some_and(|known| Arc::ptr_eq(&known.transfer, transfer)) {
+        if !state.copies.get(&transfer.name).is_some_and(|known| Arc::ptr_eq(&known.transfer, transfer)) {
             return;
         }
         // Under the lock, because the next copy of this blob uses the same names.
@@ -123,7 +135,7 @@ impl Store {
                 None
             })
         });
-        state.copies.remove(&transfer.blob.digest);
+        state.copies.remove(&transfer.name);
         state.release(transfer.blob.size);
         drop(state);
         for path in removed.into_iter().flatten() {
@@ -144,15 +156,14 @@ impl Store {
     /// Notes the progress of a copy beside its file. Callers hold the lock on its stage, so that it can't end meanwhile.
     fn save_copy(&self, transfer: &Transfer) -> Result<(), StoreError> {
         let _saving = transfer.saving.lock();
-        let digest = transfer.blob.digest;
-        let last_progress = self.state.lock().copies.get(&digest).and_then(|known| known.last_progress);
+        let last_progress = self.state.lock().copies.get(&transfer.name).and_then(|known| known.last_progress);
         let saved = {
             let pieces = transfer.pieces.lock();
             let (front, beyond) = pieces.complete();
             let size = transfer.blob.size;
             let piece = pieces.length();
             let beyond = beyond.clone();
-            Saved { size, piece, front, beyond, last_progress }
+            Saved { digest: Some(transfer.blob.digest), size, piece, front, beyond, last_progress }
         };
         let path = transfer.path.with_extension(PROGRESS);
         let write = || self.folders.replace(&path, &serde_json::to_vec(&saved)?);
@@ -210,7 +221,7 @@ impl Copy {
     /// content, and all callers get this error. With [`StoreError::Incomplete`], the copy goes on.
     pub fn finish(&self) -> Result<Blob, StoreError> {
         let mut stage = self.transfer.stage.write();
-        let Transfer { blob, path, .. } = &*self.transfer;
+        let Transfer { blob, name, path, .. } = &*self.transfer;
         let digest = blob.digest;
         let size = blob.size;
         if self.transfer.has_ended(&stage)? {
@@ -237,7 +248,8 @@ impl Copy {
         }
         let mut state = self.store.state.lock();
         let removed = self.store.adopt(&mut state, path, *blob, None)?;
-        state.copies.remove(&digest);
+        state.copies.remove(name);
+        self.store.note_receipt(&mut state, digest);
         *stage = Stage::Stored;
         // Under the lock, because the next copy of this blob uses the same name.
         let note = self.store.folders.take_out(&path.with_extension(PROGRESS)).unwrap_or_default();
@@ -247,7 +259,7 @@ impl Copy {
     }
 
     fn write_block(&self, offset: u64, block: &[u8]) -> Result<(), StoreError> {
-        let Transfer { blob, path, pieces, .. } = &*self.transfer;
+        let Transfer { blob, name, path, pieces, .. } = &*self.transfer;
         let written = File::options().read(true).write(true).open(path).and_then(|file| {
             file.write_all_at(block, offset)?;
             Ok(file)
@@ -255,7 +267,7 @@ impl Copy {
         let length = if written.is_ok() { block.len() as u64 } else { 0 };
         let completed = pieces.lock().end_write(offset, length);
         let file = written.during("write to the copy of a blob", path)?;
-        if let Some(known) = self.store.state.lock().copies.get_mut(&blob.digest) {
+        if let Some(known) = self.store.state.lock().copies.get_mut(name) {
             known.last_progress = None;
         }
         if let Some(piece) = completed {
@@ -295,7 +307,7 @@ impl Drop for Copy {
     fn drop(&mut self) {
         self.transfer.pieces.lock().release_all(self.claimant);
         let mut state = self.store.state.lock();
-        let known = state.copies.get_mut(&self.transfer.blob.digest);
+        let known = state.copies.get_mut(&self.transfer.name);
         if let Some(known) = known.filter(|known| Arc::ptr_eq(&known.transfer, &self.transfer)) {
             known.callers -= 1;
         }
@@ -303,10 +315,10 @@ impl Drop for Copy {
 }
 
 impl Transfer {
-    fn new(blob: Blob, path: PathBuf, stage: Stage, pieces: Pieces) -> Self {
+    fn new(blob: Blob, name: Digest, path: PathBuf, stage: Stage, pieces: Pieces) -> Self {
         let stage = RwLock::new(stage);
         let pieces = Mutex::new(pieces);
-        Self { blob, path, stage, pieces, prefix: Mutex::default(), saving: Mutex::new(()) }
+        Self { blob, name, path, stage, pieces, prefix: Mutex::default(), saving: Mutex::new(()) }
     }
 
     pub(crate) fn received(&self) -> u64 {
@@ -342,9 +354,9 @@ impl Transfer {
 }
 
 /// Reads the progress of a copy that an earlier run began; `None` if its file and the note don't fit together.
-pub(crate) fn restore(path: &Path, digest: Digest, length: u64) -> Option<KnownCopy> {
+pub(crate) fn restore(path: &Path, name: Digest, length: u64) -> Option<KnownCopy> {
     let saved: Saved = serde_json::from_slice(&fs::read(path.with_extension(PROGRESS)).ok()?).ok()?;
-    let Saved { size, piece, front, beyond, last_progress } = saved;
+    let Saved { digest, size, piece, front, beyond, last_progress } = saved;
     if piece == 0 {
         return None;
     }
@@ -352,7 +364,8 @@ pub(crate) fn restore(path: &Path, digest: Digest, length: u64) -> Option<KnownC
     if pieces.end() > length {
         return None;
     }
-    let transfer = Transfer::new(Blob { digest, size }, path.to_owned(), Stage::Running, pieces);
+    let transfer =
+        Transfer::new(Blob { digest: digest.unwrap_or(name), size }, name, path.to_owned(), Stage::Running, pieces);
     Some(KnownCopy { transfer: Arc::new(transfer), callers: 0, last_progress })
 }
 

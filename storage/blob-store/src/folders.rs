@@ -3,9 +3,10 @@
 //! | name | contents |
 //! |---|---|
 //! | `blobs/DIGEST` | a blob, read-only |
-//! | `partial/DIGEST.copy`, `partial/ID.upload` | the bytes of an unfinished transfer |
-//! | `partial/DIGEST.json`, `partial/ID.json` | its progress |
+//! | `partial/NAME.copy`, `partial/ID.upload` | the bytes of an unfinished transfer |
+//! | `partial/NAME.json`, `partial/ID.json` | its progress |
 //! | `partial/*.tmp` | files and folders that are being written or removed |
+//! | `receipts/NAME` | nothing: it records that a sender's copy was finished |
 //! | `files/DIGEST/` | the files of a manifest |
 //! | `files/DIGEST.json` | for a packed folder, what that contains, so that a start needn't count its files |
 
@@ -35,6 +36,7 @@ const TEMPORARY: &str = "tmp";
 pub(crate) struct Folders {
     pub(crate) blobs: PathBuf,
     pub(crate) partial: PathBuf,
+    pub(crate) receipts: PathBuf,
     pub(crate) files: PathBuf,
     /// The number of temporary names so far.
     temporaries: AtomicU64,
@@ -45,16 +47,21 @@ impl Folders {
         let folder = |name| root.join(name);
         let blobs = folder(BLOBS);
         let partial = folder("partial");
+        let receipts = folder("receipts");
         let files = folder("files");
-        Self { blobs, partial, files, temporaries: AtomicU64::new(0) }
+        Self { blobs, partial, receipts, files, temporaries: AtomicU64::new(0) }
     }
 
     pub(crate) fn blob(&self, digest: Digest) -> PathBuf {
         self.blobs.join(digest.to_string())
     }
 
-    pub(crate) fn copy(&self, digest: Digest) -> PathBuf {
-        self.partial.join(format!("{digest}.{COPY}"))
+    pub(crate) fn copy(&self, name: Digest) -> PathBuf {
+        self.partial.join(format!("{name}.{COPY}"))
+    }
+
+    pub(crate) fn receipt(&self, name: Digest) -> PathBuf {
+        self.receipts.join(name.to_string())
     }
 
     pub(crate) fn upload(&self, id: UploadId) -> PathBuf {

@@ -35,8 +35,8 @@ impl Store {
         let stored: u64 = digests.iter().filter_map(|digest| state.blobs.get(digest)).map(|blob| blob.size).sum();
         let trees = digests.iter().filter_map(|digest| state.trees.get(digest));
         let unpacked: u64 = trees.map(|tree| tree.other_bytes).sum();
-        let copies: Vec<_> =
-            digests.iter().filter_map(|digest| Some(Arc::clone(&state.copies.get(digest)?.transfer))).collect();
+        let copies = state.copies.values().map(|known| &known.transfer);
+        let copies: Vec<_> = copies.filter(|copy| digests.contains(&copy.blob.digest)).map(Arc::clone).collect();
         let free = state.free();
         let free_on_disk = state.free_on_disk();
         drop(state);

@@ -12,6 +12,7 @@
 //! | the store and its folder | `store.rs`, `state.rs`, `folders.rs`, `scan.rs` |
 //! | uploads | `upload.rs`, `unfinished.rs`, `prefix.rs` |
 //! | copying blobs in chunks | `copy.rs`, `pieces.rs` |
+//! | keeping the copies of different parties apart | `senders.rs` |
 //! | reading a blob during its copy | `arriving.rs` |
 //! | verifying changed files | `check.rs` |
 //! | removing unused blobs | `clean.rs`, `guests.rs` |
@@ -30,6 +31,7 @@ pub mod manifest;
 mod pieces;
 mod prefix;
 mod scan;
+mod senders;
 mod state;
 mod store;
 mod tree;

@@ -192,6 +192,8 @@ impl Pieces {
 /// The shared state of a copy.
 pub(crate) struct Transfer {
     pub(crate) blob: Blob,
+    /// See [`Store::copy_name`](crate::Store::copy_name).
+    pub(crate) name: Digest,
     pub(crate) path: PathBuf,
     /// Locked for reading during each write, so that the end waits for them.
     pub(crate) stage: RwLock<Stage>,

@@ -40,19 +40,21 @@ impl Store {
         let folders = Folders::new(folder);
         let Limits { bytes: limit, floor } = limits;
         let state = State { limit, floor, disk: folders.blobs.clone(), ..read(&folders)? };
-        Ok(Self { folders: Arc::new(folders), state: Arc::new(Mutex::new(state)), piece, checking: Arc::default() })
+        let state = Arc::new(Mutex::new(state));
+        Ok(Self { folders: Arc::new(folders), state, piece, checking: Arc::default(), sender: None })
     }
 }
 
 /// Reads the folders, and creates missing ones. Removes files that mean nothing without the last run; ignores foreign
 /// files.
 fn read(folders: &Folders) -> Result<State, StoreError> {
-    for folder in [&folders.blobs, &folders.partial, &folders.files] {
+    for folder in [&folders.blobs, &folders.partial, &folders.receipts, &folders.files] {
         fs::create_dir_all(folder).during("create a folder of the library", folder)?;
     }
     let mut state = State::default();
     let by_inode = read_blobs(&folders.blobs, &mut state).during("read the library's blobs", &folders.blobs)?;
     read_partial(&folders.partial, &mut state).during("read the unfinished transfers", &folders.partial)?;
+    read_receipts(&folders.receipts, &mut state).during("read who has sent the blobs", &folders.receipts)?;
     read_trees(folders, &by_inode, &mut state).during("read the library's files", &folders.files)?;
     Ok(state)
 }
@@ -80,12 +82,12 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
         let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
         match path.extension().and_then(|extension| extension.to_str()) {
             Some(COPY) => {
-                let Ok(digest) = stem.parse() else { continue };
-                if let Some(copy) = copy::restore(&path, digest, length) {
+                let Ok(name) = stem.parse() else { continue };
+                if let Some(copy) = copy::restore(&path, name, length) {
                     state.used = state.used.saturating_add(copy.size());
-                    state.copies.insert(digest, copy);
+                    state.copies.insert(name, copy);
                 } else {
-                    tracing::warn!(%digest, "restarting the copy of a blob, because its progress is unknown");
+                    tracing::warn!(%name, "restarting the copy of a blob, because its progress is unknown");
                     durable::atomic::remove(&path)?;
                 }
             }
@@ -102,6 +104,15 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
     // A crash can leave a note without its transfer.
     let is_orphan = |note: &PathBuf| ![COPY, UPLOAD].iter().any(|extension| note.with_extension(extension).exists());
     notes.into_iter().filter(is_orphan).try_for_each(|note| durable::atomic::remove(&note))
+}
+
+fn read_receipts(folder: &Path, state: &mut State) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        if let Some(name) = digest(&entry?) {
+            state.receipts.insert(name, None);
+        }
+    }
+    Ok(())
 }
 
 fn read_trees(folders: &Folders, by_inode: &ByInode, state: &mut State) -> io::Result<()> {

@@ -28,7 +28,10 @@ pub(crate) struct State {
     /// The bytes of blobs, transfers and trees.
     pub(crate) used: u64,
     pub(crate) blobs: BTreeMap<Digest, KnownBlob>,
+    /// By their [names](crate::Store::copy_name).
     pub(crate) copies: BTreeMap<Digest, KnownCopy>,
+    /// The names of the senders' finished copies.
+    pub(crate) receipts: BTreeMap<Digest, LastUse>,
     pub(crate) uploads: BTreeMap<UploadId, KnownUpload>,
     pub(crate) trees: BTreeMap<Digest, Tree>,
     /// The blobs and copies that only workloads of other nodes have needed.

@@ -9,7 +9,7 @@ use std::{
     thread,
 };
 
-use kernel::{Digest, Time};
+use kernel::{Digest, Key, Time};
 use parking_lot::Mutex;
 
 use crate::{
@@ -45,6 +45,8 @@ pub struct Store {
     pub(crate) piece: u64,
     /// Held while a large blob is checked.
     pub(crate) checking: Arc<Mutex<()>>,
+    /// See [`Self::for_sender`].
+    pub(crate) sender: Option<Key>,
 }
 
 impl Store {

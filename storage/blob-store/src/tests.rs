@@ -5,6 +5,7 @@ mod copies;
 mod damage;
 mod kill;
 mod random;
+mod senders;
 mod unpacking;
 mod uploads;
 

@@ -131,6 +131,7 @@ pub const ENTRIES: &[Entry] = {
         entry("library", Folder, Felt("library files must be published or copied again")),
         entry("library/blobs", Files, Felt("library files must be published or copied again")),
         entry("library/partial", Files, Transient),
+        entry("library/receipts", Files, Transient),
         entry("library/files", Folders, Rebuilt),
         entry("library/registry.port", File, Felt("the port of the library's registry may change")),
         entry("library/registry.token", Credential, Felt("clients of the library's registry must log in again")),

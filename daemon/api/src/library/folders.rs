@@ -33,7 +33,8 @@ pub(super) fn contents(FolderParts { files, archives, attributes }: FolderParts)
 
 pub(crate) async fn room(state: State, Json(body): Json<RoomBody>) -> Answer<LibraryRoom> {
     let library = state.library()?;
-    let mut room = library.room(body.bytes, body.digests.iter().copied().collect()).await?;
+    let own = library.accessible(state.user(), body.digests.iter().copied().collect()).await?;
+    let mut room = library.room(body.bytes, own).await?;
     // The part of a file that an interrupted upload has brought needs no further space.
     for &digest in &body.digests {
         let received = library.unfinished_bytes(state.user(), digest).await;

@@ -115,7 +115,7 @@ impl Library {
         blob: Blob,
     ) -> Result<(), Refusal> {
         let _lock = self.0.blob_locks.wait(blob.digest).await;
-        let copy = self.begin_copy(blob).await?;
+        let copy = self.begin_copy(None, blob).await?;
         let path = format!("/v2/{item}/blobs/{}", digest_text(blob.digest));
         try_join_all((0..CONNECTIONS).map(|_| copy_pieces(gateway, &path, &copy))).await?;
         on_disk(move || copy.finish()).await.map(drop)
