@@ -10,13 +10,14 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::{
-    io::{AsyncBufReadExt as _, BufReader},
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader},
     process::Command,
 };
 use tombolo::sandbox::Output;
 
 use crate::{
     containers::{IMAGE, SETTINGS, container_offer, create_image, leftovers},
+    metrics::traffic,
     support::{FAST, Pair, available, intent, lasting, resources, restored},
 };
 
@@ -178,6 +179,31 @@ async fn output_comes_live_and_an_interrupt_without_a_terminal_stops_the_job() {
     kill_process(Pid::from_raw(child.id().unwrap().cast_signed()).unwrap(), Signal::INT).unwrap();
     assert_eq!(child.wait().await.unwrap().code(), Some(130));
     restored(&lab.pair.provider, &before).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn live_output_travels_once_and_is_whole_in_the_result() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let live = String::from_iter((1..=500_000).map(|number| format!("{number}\n")));
+    let script = "busybox seq 500000; until [ -e go ]; do busybox sleep 0.1; done; echo end; echo file >result";
+    let mut child = lab.run("--out result", script).stdout(Stdio::piped()).spawn().unwrap();
+    let mut stdout = child.stdout.take().unwrap();
+    let mut printed = vec![0; live.len()];
+    stdout.read_exact(&mut printed).await.unwrap();
+    let id = lab.pair.borrower.get("/v1/intents").await.unwrap()[0]["id"].as_str().unwrap().to_owned();
+    let run = lab.pair.borrower.get(&format!("/v1/intents/{id}/output?task=1")).await.unwrap()["run"].clone();
+    let last_line = format!("/v1/intents/{id}/output?task=1&run={run}&stdout={}", live.len() - 3);
+    assert_eq!(lab.pair.borrower.get(&last_line).await.unwrap()["stdout"], "MDAK");
+
+    let before = traffic(&lab.pair.borrower).await;
+    lab.pair.borrower.command(&["exec", "batch", "--", "/bin/sh", "-c", ": >/job/work/go"]).await.unwrap();
+    stdout.read_to_end(&mut printed).await.unwrap();
+    assert_eq!(child.wait().await.unwrap().code(), Some(0));
+    assert!(traffic(&lab.pair.borrower).await - before < 200_000.0);
+    let all = live + "end\n";
+    assert!(printed == all.as_bytes());
+    assert_eq!(lab.read("result"), "file\n");
+    assert!(finish(lab.program(&["job", "logs", "batch"])).await.stdout == all);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -180,6 +180,7 @@ fn jobs() -> Routes {
         .add(&CALLS.stored_results, jobs::stored)
         .add(&CALLS.checkpoint, jobs::checkpoint)
         .add(&CALLS.task_output, jobs::output)
+        .add(&CALLS.raw_task_output, jobs::raw_output)
         .add(&CALLS.results_fetched, jobs::fetched)
         .add(&CALLS.stop_job, jobs::stop)
         .add(&CALLS.retry_job, jobs::retry)

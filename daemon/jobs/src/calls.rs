@@ -1,12 +1,6 @@
-//! Single requests to a worker: archives in both directions, and the output of a running task.
+//! Single requests to a worker: the archives that it needs, and the output of a running task.
 
-use std::{
-    fs::{self, File},
-    io,
-    path::Path,
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use daemon_channels::expose::Opener;
 use driver::Stream;
@@ -15,32 +9,27 @@ use kernel::Key;
 use rear_proto::tasks::WORKER_PORT;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter},
-    task::spawn_blocking,
-    time::{sleep, timeout},
+    io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _},
+    time::timeout,
 };
 use vfabric::messages::Target;
-use worker::{
-    archive::Hashing,
-    messages::{Call, MAX_MESSAGE, MAX_OUTPUT, Opening, OutputPart, Packed, SUPPLY_BYTES, Supply, WINDOW, encode},
-};
+use worker::messages::{Call, MAX_MESSAGE, MAX_OUTPUT, Opening, OutputPart, SUPPLY_BYTES, Supply, WINDOW, encode};
 
-use crate::scattered::{self, Scattered};
+use crate::{
+    live::Live,
+    scattered::{self, Scattered},
+};
 
 /// How long a connection may take, such as to a worker that is starting.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest pause within a response.
-const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for a part of a task's live output: enough for the largest at 300 kbit/s.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for a worker's next request for files. On a slow line, the last ones may still be in buffers for minutes.
 const SUPPLY_TIMEOUT: Duration = Duration::from_secs(900);
-/// The pause before a broken transfer goes on.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// The worker no longer has an archive when so many requests in a row bring no byte of it.
-const EMPTY_RESPONSES: u32 = 3;
 /// The bytes that are copied at once.
-const PIECE: usize = 1 << 20;
+pub(crate) const PIECE: usize = 1 << 20;
 
 type Connecting = BoxFuture<'static, io::Result<Box<dyn Stream>>>;
 
@@ -49,6 +38,7 @@ type Connecting = BoxFuture<'static, io::Result<Box<dyn Stream>>>;
 pub(crate) struct Worker {
     key: Key,
     open: Arc<dyn Fn() -> Connecting + Send + Sync>,
+    pub(crate) live: Live,
 }
 
 /// New output of a running task.
@@ -80,7 +70,7 @@ pub(crate) async fn read_bytes(from: &mut (impl AsyncRead + Unpin), count: u64, 
 
 impl Worker {
     pub(crate) fn new(key: Key, open: impl Fn() -> Connecting + Send + Sync + 'static) -> Self {
-        Self { key, open: Arc::new(open) }
+        Self { key, open: Arc::new(open), live: Live::default() }
     }
 
     pub(crate) fn in_slot(key: Key, opener: Arc<dyn Opener>, target: Target) -> Self {
@@ -104,40 +94,6 @@ impl Worker {
             Ok(Some(LiveOutput { run, streams: [stdout, read_bytes(&mut stream, sizes[1], MAX_OUTPUT).await?] }))
         };
         timeout(OUTPUT_TIMEOUT, reading).await?
-    }
-
-    /// Copies an archive to `part`, going on where an earlier copy has ended, and then moves it to `whole`. Returns `false` if the
-    /// worker no longer has it, or has sent other bytes.
-    ///
-    /// # Errors
-    /// If this node's disk fails.
-    pub(crate) async fn fetch(&self, id: u64, archive: Packed, part: &Path, whole: &Path) -> io::Result<bool> {
-        let file = tokio::fs::OpenOptions::new().create(true).append(true).open(part).await?;
-        let mut from = file.metadata().await?.len();
-        let mut empty_responses = 0;
-        let mut file = BufWriter::with_capacity(PIECE, file);
-        let mut piece = vec![0; PIECE];
-        while from < archive.size && empty_responses < EMPTY_RESPONSES {
-            if let Ok(stream) = self.call(Call::Fetch { id, from }).await {
-                let mut stream = stream.take(archive.size - from);
-                let before = from;
-                while let Ok(Ok(count)) = timeout(PAUSE_TIMEOUT, stream.read(&mut piece)).await {
-                    if count == 0 {
-                        empty_responses = if from == before { empty_responses + 1 } else { 0 };
-                        break;
-                    }
-                    file.write_all(&piece[..count]).await?;
-                    from += count as u64;
-                }
-            }
-            if from < archive.size {
-                sleep(RETRY_PAUSE).await;
-            }
-        }
-        file.flush().await?;
-        let part = part.to_owned();
-        let whole = whole.to_owned();
-        spawn_blocking(move || keep(&part, &whole, archive)).await?
     }
 
     /// Sends the checkpoint of a task.
@@ -197,17 +153,4 @@ pub(crate) async fn supply(
         send(file, range.end - range.start, stream).await?;
     }
     Ok(())
-}
-
-/// Moves a complete copy to its place on the disk, or removes a damaged one.
-fn keep(part: &Path, whole: &Path, archive: Packed) -> io::Result<bool> {
-    let file = File::open(part)?;
-    let mut hashing = Hashing::new(io::sink());
-    io::copy(&mut io::BufReader::with_capacity(PIECE, &file), &mut hashing)?;
-    if hashing.finish()? != archive {
-        return fs::remove_file(part).map(|()| false);
-    }
-    file.sync_all()?;
-    fs::rename(part, whole)?;
-    whole.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all()).map(|()| true)
 }

@@ -133,11 +133,15 @@ impl Job {
         let _ = timeout(RECORD_TIMEOUT, self.stored.subscribe().wait_for(|stored| stored.waiting == 0)).await.is_ok();
     }
 
+    pub(crate) fn lacks_room_for(&self, bytes: u64) -> bool {
+        let free = rustix::fs::statvfs(&self.folder.0).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        free.is_ok_and(|free| free < self.floor.saturating_add(bytes))
+    }
+
     /// Waits until the disk has room for so many bytes.
     pub(crate) async fn wait_for_room(&self, bytes: u64) {
-        let free = || rustix::fs::statvfs(&self.folder.0).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         let mut has_warned = false;
-        while free().is_ok_and(|free| free < self.floor.saturating_add(bytes)) {
+        while self.lacks_room_for(bytes) {
             if !std::mem::replace(&mut has_warned, true) {
                 let folder = self.folder.0.display();
                 tracing::warn!(

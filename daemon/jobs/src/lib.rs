@@ -8,6 +8,8 @@
 //! | file | purpose |
 //! |---|---|
 //! | `slot.rs`, `calls.rs` | the connection to one worker; single requests to it |
+//! | `fetch.rs`, `live.rs` | copies a large result; keeps its live output for that |
+//! | `streams.rs` | finds the output in a result, and leaves out what a reader has |
 //! | `delivery.rs` | results that have outlasted their allocation, at both ends |
 //! | `job.rs` | stores the results of all slots in batches, and reports them |
 //! | `scattered.rs` | finds the input files that only single tasks get |
@@ -25,13 +27,16 @@ mod check;
 mod checksum;
 mod delivery;
 mod download;
+mod fetch;
 mod hold;
 mod index;
 mod job;
+mod live;
 mod records;
 mod scattered;
 mod slot;
 mod store;
+mod streams;
 mod tail;
 
 use std::{
@@ -60,7 +65,7 @@ use rear_proto::{
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
-use worker::messages::{Assignment, Details, Outcome, Packed, new_id};
+use worker::messages::{Assignment, Details, MAX_OUTPUT, Outcome, Packed, new_id};
 
 pub use worker::values::{VALUES_FILE, Values};
 
@@ -377,6 +382,11 @@ impl Jobs {
         self.folder(intent).archive(digest)
     }
 
+    /// Returns the pieces of a result's archive, without the starts of its streams that a reader has. Damage breaks them off.
+    pub fn rest_of(archive: fs::File, digest: Digest, known: [u64; 2]) -> BoxStream<'static, io::Result<Vec<u8>>> {
+        download::stream(move |to| streams::write_rest(archive, digest, known, to))
+    }
+
     /// Returns new output of a task from the worker of a replica; `None` if the task doesn't run there.
     ///
     /// # Errors
@@ -389,6 +399,7 @@ impl Jobs {
         run: Option<u64>,
         from: [u64; 2],
     ) -> BoxFuture<'static, io::Result<Option<LiveOutput>>> {
+        let job = self.job(intent);
         let slots = self.0.slots.lock();
         let worker = slots
             .values()
@@ -396,7 +407,13 @@ impl Jobs {
             .map(|slot| slot.worker.clone());
         Box::pin(async move {
             let Some(worker) = worker else { return Ok(None) };
-            worker.output(task, run, from).await
+            let Some(output) = worker.output(task, run, from).await? else { return Ok(None) };
+            if job.lacks_room_for(2 * MAX_OUTPUT) {
+                worker.live.discard().await;
+                return Ok(Some(output));
+            }
+            let from = if run == Some(output.run) { from } else { [0; 2] };
+            worker.live.keep(job.folder.0.clone(), from, output).await.map(Some)
         })
     }
 }

@@ -258,6 +258,9 @@ impl SlotSession {
     }
 
     async fn wait_for_room(&self, bytes: u64) {
+        if self.job.lacks_room_for(bytes) {
+            self.worker.live.discard().await;
+        }
         self.watch(self.job.wait_for_room(bytes), || Transfer::LacksSpace).await;
         if *self.transfer.lock() == Transfer::LacksSpace {
             self.end_wait().await;
@@ -273,7 +276,7 @@ impl SlotSession {
             self.wait_for_room(archive.size.saturating_sub(size)).await;
             let state = || {
                 let before = std::mem::replace(&mut size, copied());
-                // A complete copy is being verified.
+                // A complete copy is being synced.
                 if size > before || size == archive.size { Transfer::Advances } else { Transfer::Stalls }
             };
             match self.watch(self.worker.fetch(id, archive, &part, whole), state).await {

@@ -3,11 +3,13 @@
 use std::{
     fs::File,
     io::{self, Cursor, Read, Seek, SeekFrom},
+    ops::Range,
 };
 
-use worker::archive::STREAMS;
-
-use crate::store::{Entry, Folder};
+use crate::{
+    store::{Entry, Folder},
+    streams,
+};
 
 /// The bytes that are read of each stream: about a thousand lines.
 const LIMIT: u64 = 64 << 10;
@@ -28,16 +30,10 @@ pub(crate) fn read(folder: &Folder, entry: &Entry) -> io::Result<[Tail; 2]> {
 }
 
 fn of_archive(mut file: impl Read + Seek) -> io::Result<[Tail; 2]> {
-    let mut extents = [(0, 0); 2];
-    // In raw mode, a provider's long file names aren't read into memory.
-    for member in tar::Archive::new(&mut file).entries_with_seek()?.raw(true) {
-        let member = member?;
-        if let Some(stream) = STREAMS.iter().position(|name| name.as_bytes() == &*member.path_bytes()) {
-            extents[stream] = (member.raw_file_position(), member.size());
-        }
-    }
+    let extents = streams::extents(&mut file)?;
     let mut tails = <[Tail; 2]>::default();
-    for (tail, (start, size)) in tails.iter_mut().zip(extents) {
+    for (tail, Range { start, end }) in tails.iter_mut().zip(extents) {
+        let size = end - start;
         tail.skipped = size.saturating_sub(LIMIT);
         file.seek(SeekFrom::Start(start.saturating_add(tail.skipped)))?;
         (&mut file).take(size - tail.skipped).read_to_end(&mut tail.bytes)?;

@@ -183,7 +183,8 @@ routes! {
     task(id, task) -> Route<Get, TaskDetails> = Operate "/v1/intents/{id}/tasks/{task}";
     /// The result of each finished attempt to run a job's tasks
     results(id) -> Route<Get, Results> = Operate "/v1/intents/{id}/results";
-    /// Downloads a task's result archive
+    /// Downloads a task's result archive. With `stdout` or `stderr`, it may lack up to so many bytes at the start of that stream, which is
+    /// then named `stdout+OFFSET` or `stderr+OFFSET`
     result_archive(id, digest) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/results/{digest}";
     /// Downloads the files that `job fetch` writes, as one tar archive
     download(id) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/download";
@@ -197,6 +198,9 @@ routes! {
     checkpoint(id, task) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/checkpoints/{task}";
     /// New output of a running task; waits up to a second if there is none
     task_output(id) -> Route<Get, TaskOutput> = Operate "/v1/intents/{id}/output";
+    /// The same as bytes: `run` and the length of the standard output (8 bytes each, big-endian), the standard output, and the standard
+    /// error. Empty if the task isn't running
+    raw_task_output(id) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/output/raw";
     /// Marks a job's results as fetched, so that the job expires in seven days
     results_fetched(id) -> Route<Post<FetchedBody>, Submitted> = Operate "/v1/intents/{id}/fetched";
     /// Stops a job, but keeps its results

@@ -273,6 +273,12 @@ impl Client {
         Ok(BlockingBody { client: self.clone(), response: self.open(path).await?, piece: Cursor::default() })
     }
 
+    /// Sends a GET request whose response is small enough for the memory.
+    pub async fn bytes(&self, path: Route<Get, Bytes>) -> anyhow::Result<Vec<u8>> {
+        let response = self.open(path).await?;
+        Ok(self.unless_hung(response.bytes()).await?.context("the daemon's response was cut off")?.into())
+    }
+
     /// Sends a GET request whose response is text.
     pub async fn text(&self, path: Route<Get, Text>) -> anyhow::Result<String> {
         let request = self.request(Method::GET, path)?;

@@ -46,8 +46,9 @@ pub struct Opening {
 pub enum Call {
     /// [`Order`]s and [`Report`]s follow; the first report is one of progress. It replaces an earlier such connection.
     Control(Hello),
-    /// The bytes of a result or a checkpoint follow, from this offset on; none if the worker no longer has it.
-    Fetch { id: u64, from: u64 },
+    /// The bytes of a result or a checkpoint follow, from this offset on; none if the worker no longer has it. A worker of version
+    /// 0.6 ignores `until`.
+    Fetch { id: u64, from: u64, until: Option<u64> },
     /// An [`OutputPart`] follows with its bytes, or `null` if the task doesn't run. The offsets count only for the same run.
     Output { task: u32, run: Option<u64>, from: [u64; 2] },
     /// The borrower sends so many bytes of a checkpoint, and the worker `true` once it has them.

@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File},
-    io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write as _},
+    io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write},
     net::Shutdown,
     os::unix::fs::FileExt as _,
     path::Path,
@@ -62,9 +62,11 @@ pub(crate) fn serve(shared: &Shared, mut stream: Socket) -> io::Result<()> {
     }
     match call {
         Call::Control(hello) => control(shared, &stream, hello),
-        Call::Fetch { id, from } => {
+        Call::Fetch { id, from, until } => {
             shared.change(|state| state.transfers += 1);
-            let sent = send(shared, &mut stream, id, from);
+            let mut limited =
+                Limited { stream: &stream, left: until.map_or(u64::MAX, |until| until.saturating_sub(from)) };
+            let sent = send(shared, &mut limited, id, from);
             shared.change(|state| state.transfers -= 1);
             sent
         }
@@ -129,8 +131,26 @@ fn hold(shared: &Shared, stream: &mut Socket, grace: Span) -> io::Result<()> {
     Ok(())
 }
 
+/// Takes a limited number of bytes. Further writes fail.
+struct Limited<'a> {
+    stream: &'a Socket,
+    left: u64,
+}
+
+impl Write for Limited<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let count = self.stream.write(&bytes[..usize::try_from(self.left).unwrap_or(usize::MAX).min(bytes.len())])?;
+        self.left -= count as u64;
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Sends a result or a checkpoint, from an offset on.
-fn send(shared: &Shared, stream: &mut Socket, id: u64, mut from: u64) -> io::Result<()> {
+fn send(shared: &Shared, stream: &mut impl Write, id: u64, mut from: u64) -> io::Result<()> {
     let checkpoint = {
         let state = shared.state.lock();
         state

@@ -77,7 +77,7 @@ impl Worker {
 
     fn fetch(&self, id: u64, from: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
-        self.call(KEY, Call::Fetch { id, from }).read_to_end(&mut bytes).unwrap();
+        self.call(KEY, Call::Fetch { id, from, until: None }).read_to_end(&mut bytes).unwrap();
         bytes
     }
 
@@ -223,7 +223,7 @@ fn large_result_is_fetched_from_any_offset_and_only_with_the_key() {
     let Outcome { run: id, archive, .. } = borrower.result().0;
     let fetch = |key, from| {
         let mut bytes = Vec::new();
-        let _ = worker.call(key, Call::Fetch { id, from }).read_to_end(&mut bytes);
+        let _ = worker.call(key, Call::Fetch { id, from, until: None }).read_to_end(&mut bytes);
         bytes
     };
     let whole = [&fetch(KEY, 0)[..1000], &fetch(KEY, 1000)].concat();

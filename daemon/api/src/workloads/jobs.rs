@@ -16,7 +16,7 @@ use daemon_http::{
     body::{Json, Path, Raw, UrlQuery, parsed},
     problem::Problem,
 };
-use daemon_jobs::Jobs;
+use daemon_jobs::{Jobs, LiveOutput};
 use daemon_library::PublishedFile;
 use kernel::{Digest, IntentId, Time};
 use orchestrator::{
@@ -255,11 +255,29 @@ pub(crate) async fn fetched(
     Ok(axum::Json(Submitted { id }))
 }
 
-pub(crate) async fn archive(state: State, Path((id, digest)): Path<(String, String)>) -> Result<Body, Problem> {
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ArchiveQuery {
+    /// The bytes of the task's standard output that the caller has already.
+    #[serde(default)]
+    stdout: u64,
+    /// The same for its standard error.
+    #[serde(default)]
+    stderr: u64,
+}
+
+pub(crate) async fn archive(
+    state: State,
+    Path((id, digest)): Path<(String, String)>,
+    UrlQuery(ArchiveQuery { stdout, stderr }): UrlQuery<ArchiveQuery>,
+) -> Result<Body, Problem> {
     let id = resolve::intent(&state, &id).await?;
     let digest = parsed::<Digest>(&digest)?;
     let file = tokio::fs::File::open(jobs(&state)?.archive(id, digest)).await;
-    file.map(contents).map_err(|_| Problem::not_found(format!("workload {id} has no result {digest}")))
+    let file = file.map_err(|_| Problem::not_found(format!("workload {id} has no result {digest}")))?;
+    if stdout == 0 && stderr == 0 {
+        return Ok(contents(file));
+    }
+    Ok(Body::from_stream(Jobs::rest_of(file.into_std().await, digest, [stdout, stderr])))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -280,16 +298,32 @@ pub(crate) struct OutputQuery {
 pub(crate) async fn output(
     state: State,
     Path(id): Path<String>,
-    UrlQuery(OutputQuery { task, run, stdout, stderr }): UrlQuery<OutputQuery>,
+    UrlQuery(query): UrlQuery<OutputQuery>,
 ) -> Answer<TaskOutput> {
-    let id = resolve::intent(&state, &id).await?;
-    let Some(running) = tasks(&state, id).await?.running.into_iter().find(|running| running.task == task) else {
-        return Ok(axum::Json(TaskOutput::default()));
-    };
-    // The result has all output, so the caller loses nothing while the worker can't be reached.
-    let output = jobs(&state)?.output(id, &running.workload, task, run, [stdout, stderr]).await.ok().flatten();
+    let output = live_output(&state, &id, query).await?;
     Ok(axum::Json(output.map_or_else(TaskOutput::default, |output| {
         let [stdout, stderr] = output.streams.map(|bytes| BASE64_STANDARD.encode(bytes));
         TaskOutput { run: Some(output.run), stdout, stderr }
     })))
+}
+
+pub(crate) async fn raw_output(
+    state: State,
+    Path(id): Path<String>,
+    UrlQuery(query): UrlQuery<OutputQuery>,
+) -> Result<Body, Problem> {
+    let Some(LiveOutput { run, streams: [stdout, stderr] }) = live_output(&state, &id, query).await? else {
+        return Ok(Body::empty());
+    };
+    Ok([&run.to_be_bytes()[..], &(stdout.len() as u64).to_be_bytes(), &stdout, &stderr].concat().into())
+}
+
+async fn live_output(state: &State, id: &str, query: OutputQuery) -> Result<Option<LiveOutput>, Problem> {
+    let OutputQuery { task, run, stdout, stderr } = query;
+    let id = resolve::intent(state, id).await?;
+    let Some(running) = tasks(state, id).await?.running.into_iter().find(|running| running.task == task) else {
+        return Ok(None);
+    };
+    // The result has all output, so the caller loses nothing while the worker can't be reached.
+    Ok(jobs(state)?.output(id, &running.workload, task, run, [stdout, stderr]).await.ok().flatten())
 }

@@ -15,14 +15,14 @@ use std::{
 
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use daemon_schema::{Intent, ResultArchive, Results, TaskOutput, TaskResult, Tasks};
+use daemon_schema::{Intent, ResultArchive, Results, TaskResult, Tasks};
 use layout::Destinations;
 use system::clock::Stopwatch;
 use tokio::task::block_in_place;
 
 use super::{
     Selection,
-    output::Printer,
+    output::{Printer, parse_live},
     results::Writer,
     stored,
     unpacking::{Unpacker, Uses},
@@ -339,14 +339,21 @@ impl<V: View> Follower<V> {
         };
         loop {
             let [stdout, stderr] = self.unpacker.printer.printed;
-            let path = routes::task_output(self.job.id).with_query("task", task);
+            let path = routes::raw_task_output(self.job.id).with_query("task", task);
             let path = path.with_query("run", self.unpacker.printer.run.unwrap_or(0));
             let path = path.with_query("stdout", stdout).with_query("stderr", stderr);
-            let TaskOutput { run: Some(run), stdout, stderr } = self.client.read(path).await? else {
-                return Ok(false);
+            let response = match self.client.now().bytes(path).await {
+                Ok(response) => response,
+                Err(error) => {
+                    let may_repeat = self.client.waits_after(&error).await?;
+                    if may_repeat {
+                        continue;
+                    }
+                    return Err(error);
+                }
             };
+            let Some((run, streams)) = parse_live(&response) else { return Ok(false) };
             self.unpacker.printer.begin(run);
-            let streams = [BASE64_STANDARD.decode(stdout)?, BASE64_STANDARD.decode(stderr)?];
             for (stream, bytes) in streams.iter().enumerate() {
                 self.unpacker.printer.print(stream, bytes, |stream, new| self.view.write(stream, new))?;
             }
@@ -466,8 +473,11 @@ impl<V: View> Follower<V> {
 
     /// Uses a result. One that can't be read or written doesn't keep the others from the user.
     async fn read(&mut self, result: &TaskResult, uses: Uses) -> anyhow::Result<()> {
+        let mut known = self.unpacker.known(result, uses);
         loop {
-            let Err(error) = self.read_once(result, uses).await else { return Ok(()) };
+            let Err(error) = self.read_once(result, uses, known).await else { return Ok(()) };
+            // Only the whole archive tells damage from a broken connection.
+            known = [0; 2];
             self.unpacker.writer.iter_mut().for_each(Writer::abandon);
             if is_closed(&error) || self.unpacker.is_interrupted.load(Ordering::Relaxed) {
                 return Err(error);
@@ -485,7 +495,7 @@ impl<V: View> Follower<V> {
         }
     }
 
-    async fn read_once(&mut self, result: &TaskResult, uses: Uses) -> anyhow::Result<()> {
+    async fn read_once(&mut self, result: &TaskResult, uses: Uses, known: [u64; 2]) -> anyhow::Result<()> {
         if let Some(writer) = self.unpacker.writer.as_mut().filter(|_| uses.files) {
             writer.begin()?;
         }
@@ -493,14 +503,17 @@ impl<V: View> Follower<V> {
         match result.archive.as_ref().filter(|_| uses.files || uses.streams.contains(&true)) {
             None => {}
             Some(ResultArchive { data: Some(data), .. }) => {
-                self.unpacker.unpack(result, uses, &BASE64_STANDARD.decode(data)?[..], |stream, new| {
+                self.unpacker.unpack(result, uses, false, &BASE64_STANDARD.decode(data)?[..], |stream, new| {
                     self.view.write(stream, new)
                 })?;
             }
             Some(ResultArchive { digest, .. }) => {
-                let bytes = self.client.now().reader(routes::result_archive(self.job.id, digest)).await?;
+                let route = routes::result_archive(self.job.id, digest);
+                let route = route.with_query("stdout", known[0]).with_query("stderr", known[1]);
+                let bytes = self.client.now().reader(route).await?;
                 block_in_place(|| {
-                    self.unpacker.unpack(result, uses, bytes, |stream, new| self.view.write(stream, new))
+                    self.unpacker
+                        .unpack(result, uses, known != [0; 2], bytes, |stream, new| self.view.write(stream, new))
                 })?;
             }
         }

@@ -45,28 +45,37 @@ impl Printer {
         Ok(())
     }
 
-    /// Returns a reader of a whole stream that prints the bytes which are new.
+    /// Returns a reader of a stream from an offset on that prints the bytes which are new.
     pub(super) const fn along<R: Read, W: FnMut(usize, &[u8]) -> io::Result<()>>(
         &mut self,
         stream: usize,
-        whole: R,
+        offset: u64,
+        rest: R,
         write: W,
     ) -> Printing<'_, R, W> {
-        Printing { printer: self, stream, whole, write, offset: 0 }
+        Printing { printer: self, stream, rest, write, offset }
     }
+}
+
+/// Returns the run and both streams in a response with raw live output; `None` if the task doesn't run.
+pub(super) fn parse_live(response: &[u8]) -> Option<(u64, [&[u8]; 2])> {
+    let (run, rest) = response.split_first_chunk()?;
+    let (length, streams) = rest.split_first_chunk()?;
+    let streams = streams.split_at_checked(u64::from_be_bytes(*length).try_into().ok()?)?;
+    Some((u64::from_be_bytes(*run), streams.into()))
 }
 
 pub(super) struct Printing<'a, R, W> {
     printer: &'a mut Printer,
     stream: usize,
-    whole: R,
+    rest: R,
     write: W,
     offset: u64,
 }
 
 impl<R: Read, W: FnMut(usize, &[u8]) -> io::Result<()>> Read for Printing<'_, R, W> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.whole.read(buffer)?;
+        let count = self.rest.read(buffer)?;
         let known = usize::try_from(self.printer.printed[self.stream].saturating_sub(self.offset)).unwrap_or(count);
         self.offset += count as u64;
         self.printer.print(self.stream, &buffer[known.min(count)..count], &mut self.write).map(|()| count)

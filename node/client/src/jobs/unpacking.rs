@@ -17,6 +17,9 @@ use worker::archive::{DELETED, FILES, STREAMS};
 use super::{output::Printer, results::Writer};
 use crate::{Client, delivery::versions::move_to_earlier, routes, text::Cell as _};
 
+/// The daemon must hash a result that it shortens, which only pays if that saves at least one of so many bytes.
+const MIN_SAVING: u64 = 16;
+
 /// The parts of a result to use.
 #[derive(Clone, Copy)]
 pub(super) struct Uses {
@@ -56,12 +59,32 @@ fn stage_checkpoint(writer: &mut Writer, task: u32, folder: &Path, mut bytes: im
     .map(drop)
 }
 
+/// Returns the stream that an entry has, and the offset at which it begins.
+fn stream_of(entry: &Entry<'_>, is_rest: bool) -> Option<(usize, u64)> {
+    let name = entry.path.to_str().filter(|_| entry.kind == Kind::File)?;
+    let (name, offset) = name.split_once('+').filter(|_| is_rest).unwrap_or((name, "0"));
+    Some((STREAMS.iter().position(|stream| *stream == name)?, offset.parse().ok()?))
+}
+
 impl Unpacker {
-    /// Reads an archive; `write` takes the new bytes of each stream.
+    /// Returns how many bytes at the start of a result's streams were printed live, unless a file needs them too.
+    pub(super) fn known(&self, result: &TaskResult, uses: Uses) -> [u64; 2] {
+        let writer = self.writer.as_ref().filter(|_| uses.files);
+        let has_failed = result.failure.is_some();
+        let file =
+            writer.and_then(|writer| writer.destinations.of_output(result.task, has_failed, STREAMS[0].as_ref()));
+        let size = result.archive.as_ref().map_or(0, |archive| archive.size);
+        let pays = self.printer.printed.iter().sum::<u64>() >= size / MIN_SAVING;
+        if pays && file.is_none() && self.printer.run == Some(result.run) { self.printer.printed } else { [0; 2] }
+    }
+
+    /// Reads an archive; `write` takes the new bytes of each stream. If it `is_rest`, it lacks the [known](Self::known) bytes, and the
+    /// daemon verifies it.
     pub(super) fn unpack(
         &mut self,
         result: &TaskResult,
         uses: Uses,
+        is_rest: bool,
         mut bytes: impl Read,
         mut write: impl FnMut(usize, &[u8]) -> io::Result<()>,
     ) -> anyhow::Result<()> {
@@ -70,10 +93,10 @@ impl Unpacker {
         let digest = read_entries(&mut bytes, &self.is_interrupted, |entry| {
             let writer = self.writer.as_mut().filter(|_| uses.files);
             let path = &entry.path.clone();
-            if let Some(stream) = STREAMS.iter().position(|name| path == Path::new(name) && entry.kind == Kind::File) {
+            if let Some((stream, offset)) = stream_of(&entry, is_rest) {
                 let bytes: &mut dyn Read = if uses.streams[stream] {
                     self.printer.begin(result.run);
-                    &mut self.printer.along(stream, entry.content, &mut write)
+                    &mut self.printer.along(stream, offset, entry.content, &mut write)
                 } else {
                     entry.content
                 };
@@ -103,7 +126,7 @@ impl Unpacker {
             Ok(())
         })?;
         anyhow::ensure!(
-            result.archive.as_ref().is_none_or(|archive| archive.digest == digest),
+            is_rest || result.archive.as_ref().is_none_or(|archive| archive.digest == digest),
             "its stored result is damaged"
         );
         Ok(())

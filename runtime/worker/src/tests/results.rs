@@ -40,6 +40,10 @@ fn large_files_are_not_copied_and_can_be_fetched_from_any_offset_after_a_restart
     let worker = Worker::start_in(worker.folder, worker.script);
     for from in [0, 511, 512, 514, 517, 2048, 100_000, bytes.len() - 1536, bytes.len() - 1, bytes.len()] {
         assert!(worker.fetch(outcome.run, from as u64) == bytes[from..], "from {from}");
+        let mut piece = Vec::new();
+        let call = Call::Fetch { id: outcome.run, from: from as u64, until: Some(from as u64 + 3000) };
+        worker.call(KEY, call).read_to_end(&mut piece).unwrap();
+        assert!(piece == bytes[from..bytes.len().min(from + 3000)], "3000 bytes from {from}");
     }
 }
 

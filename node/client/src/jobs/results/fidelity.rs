@@ -162,7 +162,8 @@ pub(super) fn run_slot(
     while results.len() < tasks.len() {
         let length = u32::from_be_bytes(take(&control, 4).try_into().unwrap());
         if let Report::Ended(outcome) = serde_json::from_slice(&take(&control, length.into())).unwrap() {
-            let fetch = || take(&call(Call::Fetch { id: outcome.run, from: 0 }), outcome.archive.unwrap().size);
+            let fetch =
+                || take(&call(Call::Fetch { id: outcome.run, from: 0, until: None }), outcome.archive.unwrap().size);
             let archive = outcome.inline().map_or_else(fetch, |size| take(&control, size));
             assert_eq!(outcome.end.failure, None, "{script}\n{:.2000}", String::from_utf8_lossy(&archive));
             results.push((outcome.end.attempt.task, archive));

@@ -238,7 +238,7 @@ fn check(seed: u64) -> bool {
         assert_eq!(stdout_of(&archive), seen, "the task saw other files than a local run: {case}");
         let result = TaskResult { task, ..TaskResult::default() };
         unpacker.writer.as_mut().unwrap().begin().unwrap();
-        unpacker.unpack(&result, Uses { streams: [false; 2], files: true }, &*archive, |_, _| Ok(())).unwrap();
+        unpacker.unpack(&result, Uses { streams: [false; 2], files: true }, false, &*archive, |_, _| Ok(())).unwrap();
         unpacker.writer.as_mut().unwrap().finish(&result).expect(&case);
     }
     unpacker.writer.unwrap().write_table().unwrap();

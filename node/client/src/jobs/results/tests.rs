@@ -34,7 +34,7 @@ impl Fetch {
 
     pub(super) fn deliver(&mut self, result: &TaskResult, archive: &[u8]) -> anyhow::Result<()> {
         self.writer().begin()?;
-        self.0.unpack(result, Uses { streams: [false; 2], files: true }, archive, |_, _| Ok(()))?;
+        self.0.unpack(result, Uses { streams: [false; 2], files: true }, false, archive, |_, _| Ok(()))?;
         self.writer().finish(result)?;
         self.writer().write_table()
     }
