@@ -4,12 +4,14 @@
 //! | file | contents |
 //! |---|---|
 //! | `endpoints.rs` | sockets, and the settings of their connections |
+//! | `tls.rs` | the cipher, and the check of certificates |
 //! | `muxer.rs` | a connection and its streams, as libp2p uses them |
 //! | `congestion.rs` | which lost packets slow a connection down |
 
 mod congestion;
 mod endpoints;
 mod muxer;
+mod tls;
 
 use std::{
     io,

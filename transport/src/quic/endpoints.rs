@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use libp2p::{identity::Keypair, tls};
+use libp2p::identity::Keypair;
 use quinn::{
     ClientConfig, Endpoint, EndpointConfig, ServerConfig, TokioRuntime, TransportConfig,
     crypto::rustls::{QuicClientConfig, QuicServerConfig},
@@ -16,7 +16,7 @@ use quinn_proto::HashedConnectionIdGenerator;
 use ring::hmac;
 use socket2::{Domain, Socket, Type};
 
-use super::{congestion::Tolerance, muxer::FIRST_STREAMS};
+use super::{congestion::Tolerance, muxer::FIRST_STREAMS, tls};
 use crate::config::Config;
 
 /// Receive window of a stream. It allows 52 MB/s at a round-trip time of 80 ms, and 21 MB/s at 200 ms. Data that is read at once
@@ -47,10 +47,10 @@ pub(crate) struct Endpoints {
 impl Endpoints {
     pub(crate) fn new(config: &Config, key: &Keypair) -> io::Result<Self> {
         let connections = Arc::new(connections(config));
-        let client = tls::make_client_config(key, None).map_err(io::Error::other)?;
+        let client = tls::dialler(key, tls::has_fast_aes())?;
         let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(client).map_err(io::Error::other)?));
         client.transport_config(Arc::clone(&connections));
-        let server = tls::make_server_config(key).map_err(io::Error::other)?;
+        let server = tls::listener(key, tls::has_fast_aes())?;
         let mut server =
             ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(io::Error::other)?));
         // The swarm would not learn a peer's new address, so such a peer dials again.
