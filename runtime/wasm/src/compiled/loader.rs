@@ -39,6 +39,8 @@ struct StandIn {
 impl Loader {
     /// Removes the entries in `directory`, and makes it the cache of the engines with `config`.
     pub(super) fn open(directory: PathBuf, config: &mut wasmtime::Config) -> wasmtime::Result<Self> {
+        // Damage may have left a file in the directory's place.
+        let _ = fs::remove_file(directory.join(ENTRIES));
         // The directories stay, since a full disk has no space for new ones.
         for file in files(&directory.join(ENTRIES)) {
             // The cache of an earlier engine in this process may still be renaming its temporary files.
