@@ -182,7 +182,7 @@ async fn output_comes_live_and_an_interrupt_without_a_terminal_stops_the_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn live_output_travels_once_and_is_whole_in_the_result() {
+async fn live_output_is_sent_once_and_is_whole_in_the_result() {
     let Some(lab) = Lab::new(SETTINGS).await else { return };
     let live = String::from_iter((1..=500_000).map(|number| format!("{number}\n")));
     let script = "busybox seq 500000; until [ -e go ]; do busybox sleep 0.1; done; echo end; echo file >result";

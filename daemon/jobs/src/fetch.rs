@@ -23,7 +23,7 @@ use crate::{
     streams::{self, BLOCK},
 };
 
-/// The pause before a broken transfer goes on.
+/// How long to wait before resuming an interrupted transfer.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The worker no longer has an archive when so many requests in a row bring no byte of it.
 const EMPTY_RESPONSES: u32 = 3;
@@ -32,14 +32,14 @@ const HEADERS: u64 = 8 * BLOCK;
 /// Less live output arrives sooner than the responses to two further requests.
 const MIN_SPOOL: u64 = 64 << 10;
 
-/// An archive that is on its way, with the digest of its bytes so far.
+/// A partly downloaded archive, with a running digest.
 struct Part {
     file: BufWriter<tokio::fs::File>,
     hashing: Hashing<io::Sink>,
 }
 
 impl Worker {
-    /// Copies an archive to `path`, going on where an earlier copy has ended, and then moves it to `whole`. Returns `false` if the
+    /// Copies an archive to `path`, resuming an earlier copy if there is one, and then moves it to `whole`. Returns `false` if the
     /// worker no longer has it, or has sent other bytes.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Keeps the live output of a slot's latest run, so that it needn't travel again in the result.
+//! Caches the live output of a slot's latest run, to avoid downloading it again with the result.
 //!
 //! It is only a cache: its files have no names, and the result's digest decides whether their bytes were right.
 

@@ -29,10 +29,10 @@ pub(crate) fn extents(archive: impl Read + Seek) -> io::Result<[Range<u64>; 2]> 
     Ok(extents)
 }
 
-/// Writes an archive without up to so many bytes at the start of each stream. A shortened stream is named `NAME+OFFSET`.
+/// Writes an archive, omitting the bytes of each stream that the recipient already has. A shortened stream is named `NAME+OFFSET`.
 ///
 /// # Errors
-/// Also if the archive doesn't have this digest, which the reader can't check.
+/// If reading or writing fails, or the archive doesn't match `digest`. The recipient only gets part of it, and can't verify that.
 pub(crate) fn write_rest(
     mut archive: impl Read + Seek,
     digest: Digest,

@@ -37,7 +37,7 @@ fn worker(archive: Vec<u8>, sent: Arc<AtomicUsize>) -> Worker {
     })
 }
 
-/// Fetches a result after this live output, and with the start of an earlier copy. Returns the number of bytes that have travelled.
+/// Fetches a result after this live output, and with the start of an earlier copy. Returns the number of bytes transferred.
 async fn fetch(streams: [&[u8]; 2], live: [&[u8]; 2], earlier: &[u8]) -> usize {
     let folder = tempfile::tempdir().unwrap();
     let [part, whole] = ["part", "whole"].map(|name| folder.path().join(name));
@@ -57,7 +57,7 @@ async fn fetch(streams: [&[u8]; 2], live: [&[u8]; 2], earlier: &[u8]) -> usize {
 }
 
 #[tokio::test]
-async fn only_what_was_not_live_output_travels() {
+async fn live_output_is_not_downloaded_again() {
     let [output, errors] = [text(0), text(1)];
     let lengths = [(0, 0), (LENGTH, 0), (LENGTH, 10), (LENGTH, 70_001), (LENGTH, LENGTH)];
     for (output_size, output_live) in lengths {
