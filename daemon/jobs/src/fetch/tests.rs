@@ -1,3 +1,5 @@
+//! Tests of copying an archive from a worker.
+
 #![allow(clippy::unwrap_used)]
 
 use std::sync::{

@@ -8,6 +8,8 @@ use clap::error::ErrorKind;
 fn commands(page: &str) -> Vec<String> {
     // `kubectl exec` runs the command after its `--`.
     let page = page.replace("\\\n", " ").replace(" -- tombolo ", "; tombolo ");
+    // The number of a redirected descriptor isn't an argument.
+    let page = page.replace(" 2>", " >");
     let code = page.split("```").enumerate().flat_map(|(number, part)| -> Vec<&str> {
         if number % 2 == 0 { part.split('`').skip(1).step_by(2).collect() } else { part.lines().collect() }
     });
