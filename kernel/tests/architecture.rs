@@ -121,6 +121,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("ledger", &["rear-proto"]),
     ("migrate", &["kernel", "rear-proto", "intent", "orchestrator", "rear", "discovery", "federation", "ledger"]),
     ("archive", &["kernel"]),
+    ("tree", &["kernel", "system", "archive"]),
     ("durable", &["kernel", "system"]),
     ("volume-sync", &["rear-proto", "system", "durable", "archive"]),
     ("layout", &["kernel", "rear-proto", "intent", "archive", "worker", "daemon-schema"]),

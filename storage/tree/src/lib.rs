@@ -1,0 +1,26 @@
+//! Reads and writes trees of files. They keep their hard links, holes, times, permissions and empty folders, and no symbolic link
+//! is ever followed.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `entry.rs` | a file, folder or link, without its contents |
+//! | `root.rs` | opens the paths below a folder, one name at a time |
+//! | `source.rs` | lists a folder, and opens its files |
+//! | `sink.rs` | creates, replaces and removes entries in a folder |
+//! | `attributes.rs` | owners, permissions, times and extended attributes |
+//! | `holes.rs` | the parts of a file without data |
+
+mod attributes;
+mod entry;
+pub mod holes;
+mod root;
+mod sink;
+mod source;
+
+pub use archive::Kind;
+pub use attributes::{Attributes, Extended};
+pub use entry::Entry;
+pub use root::Root;
+pub use sink::{MAX_DEPTH, Sink};
+pub use source::{HardLinks, Listed, Source, Walk};
+pub use system::files::Stamp;
