@@ -6,7 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::File,
-    io::{self, BufReader, Read as _, Seek as _, SeekFrom},
+    io::{self, BufReader},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -29,6 +29,7 @@ use rear_proto::{
 };
 use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
 use tokio_util::bytes::Bytes;
+use tree::tar_file;
 use worker::values::ARCHIVE_ENDING;
 
 use crate::{
@@ -136,8 +137,8 @@ pub(crate) async fn describe_gathered(
             let salt = salt.to_owned();
             results.extend(spawn_blocking(move || file_digests(&path, &salt)).await??);
         } else {
-            let entries = spawn_blocking(move || worker::archive::entries(&path)).await??;
-            own.extend(entries.iter().map(|(name, _)| name_text(name)));
+            let entries = spawn_blocking(move || tar_file::members(&path)).await??;
+            own.extend(entries.iter().map(|member| name_text(&member.entry.path)));
         }
     }
     version.files.retain(|name, _| own.contains(name));
@@ -146,12 +147,13 @@ pub(crate) async fn describe_gathered(
 }
 
 fn file_digests(archive: &Path, salt: &str) -> anyhow::Result<BTreeMap<String, String>> {
-    let mut digests = BTreeMap::new();
+    let mut digests = BTreeMap::<String, String>::new();
     archive::read(&mut BufReader::new(File::open(archive)?), |entry| {
         let text = match &entry.kind {
             Kind::File => digest_text(Digest::of_content(entry.content)?, entry.size, salt),
             Kind::Symlink(target) => symlink_text(target),
-            Kind::Folder | Kind::HardLink(_) | Kind::Special | Kind::Outside => return anyhow::Ok(()),
+            Kind::HardLink(first) => digests.get(&name_text(first)).cloned().context("a hard link has no file")?,
+            Kind::Folder | Kind::Special | Kind::Outside => return anyhow::Ok(()),
         };
         digests.insert(name_text(&entry.path), text);
         Ok(())
@@ -170,21 +172,14 @@ async fn without(
     digest: Digest,
     replaced: &Replaced,
 ) -> anyhow::Result<Digest> {
-    let mut entries = scattered::read(library, digest, worker::archive::entries).await?;
+    let mut entries = scattered::read(library, digest, tar_file::members).await?;
     let count = entries.len();
-    entries.retain(|(name, _)| !archive::inside(name).is_some_and(|name| replaced.contains(&name)));
+    entries.retain(|member| !replaced.contains(&member.entry.path));
     if entries.len() == count {
         return Ok(digest);
     }
     let path = scattered::intact(library, digest).await?;
-    let pieces = download::stream(move |mut output| {
-        let mut file = File::open(path)?;
-        for (_, range) in entries {
-            file.seek(SeekFrom::Start(range.start))?;
-            io::copy(&mut (&file).take(range.end - range.start), output)?;
-        }
-        archive::write_end(&mut output)
-    });
+    let pieces = download::stream(move |output| tar_file::write_members(&path, entries, output));
     Ok(upload(library, user, pieces).await?.digest)
 }
 

@@ -15,8 +15,8 @@ use std::{
     sync::atomic::AtomicBool,
 };
 
+use ::tree::{Attributes, Kind};
 use anyhow::{Context as _, ensure};
-use archive::{Attributes, Kind};
 use daemon_schema::{JobRecord, TaskResult, names::end_of};
 use futures::{StreamExt as _, stream::BoxStream};
 use kernel::{Digest, IntentId, Time};
@@ -145,6 +145,8 @@ impl Download {
         }
         let mut digests = digests.into_iter();
         let mut renamed: BTreeMap<PathBuf, PathBuf> = BTreeMap::new();
+        // Where each file of the result has gone.
+        let mut files: BTreeMap<PathBuf, PathBuf> = BTreeMap::new();
         read_result(folder, entry, |member| {
             let digest = digests.next();
             if let Ok(deleted) = member.path.strip_prefix(DELETED) {
@@ -175,9 +177,16 @@ impl Download {
                 Kind::Symlink(target) => tree.add(&wanted, Item::Symlink(target), attributes, member.content)?,
                 Kind::Folder => tree.add(&wanted, Item::Folder, attributes, member.content)?,
                 Kind::File => {
-                    tree.add(&wanted, Item::File { size: member.size, digest }, attributes, member.content)?
+                    let path =
+                        tree.add(&wanted, Item::File { size: member.size, digest }, attributes, member.content)?;
+                    files.insert(member.path, path.clone());
+                    path
                 }
-                Kind::HardLink(_) | Kind::Special | Kind::Outside => return Ok(()),
+                Kind::HardLink(first) => {
+                    let Some(first) = files.get(&first) else { return Ok(()) };
+                    tree.add(&wanted, Item::HardLink(first.clone()), attributes, member.content)?
+                }
+                Kind::Special | Kind::Outside => return Ok(()),
             };
             if path != wanted {
                 renamed.insert(wanted, path);

@@ -14,8 +14,8 @@ use kernel::{Digest, IntentId, Quantity};
 use orchestrator::intent::Worker;
 use rear_proto::library::Reference;
 use tokio::sync::Mutex;
+use tree::tar_file;
 use worker::{
-    archive,
     messages::SUPPLY_COPIES,
     values::{VALUES_FILE, Values},
 };
@@ -63,8 +63,8 @@ impl Inputs {
             if name == VALUES_FILE {
                 values = read(&library, digest, parse_values).await?;
             } else if name.ends_with(Worker::SCATTERED) {
-                let entries = read(&library, digest, archive::entries).await?;
-                files.extend(entries.into_iter().map(|(name, range)| (name, (digest, range))));
+                let entries = read(&library, digest, tar_file::members).await?;
+                files.extend(entries.into_iter().map(|member| (member.entry.path, (digest, member.range))));
             }
         }
         let scattered = Arc::new(Scattered { library, values, files });

@@ -15,15 +15,17 @@ pub(crate) mod versions;
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
+    ffi::OsString,
     fs, io,
     os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
     path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
-use archive::{Attributes, Destination, Entry, Kind, Unreadable};
+use archive::{Entry, Kind, Unreadable};
 use kernel::{Digest, IntentId, Time};
 use layout::{Place, beside};
+use tree::{Attributes, Sink};
 use worker::sqlite;
 
 use self::{
@@ -48,6 +50,8 @@ pub(crate) struct Delivery {
     staging: Staging,
     /// The batch, by the existing folders that it goes to.
     trees: BTreeMap<PathBuf, Tree>,
+    /// Where each file of the batch waits, by its path in the archive.
+    staged: BTreeMap<OsString, PathBuf>,
     /// What the batch deletes, by folder and name.
     deleted: BTreeMap<(PathBuf, PathBuf), Option<Digest>>,
     failures: Vec<anyhow::Error>,
@@ -58,7 +62,7 @@ pub(crate) struct Delivery {
 struct Tree {
     /// Their temporary folder.
     path: PathBuf,
-    files: Destination,
+    files: Sink,
     /// The digest of the version that each one replaces, and the attributes of folders.
     entries: BTreeMap<PathBuf, (Option<Digest>, Option<Attributes>)>,
     /// Git's folders, under their harmless names.
@@ -69,7 +73,7 @@ struct Tree {
 struct Merge<'a> {
     tree: &'a Tree,
     folder: &'a Path,
-    files: Destination,
+    files: Sink,
     is_provisional: bool,
     /// The journals that have gone with their databases.
     journals: BTreeSet<PathBuf>,
@@ -95,13 +99,13 @@ pub(crate) struct Report {
 impl Delivery {
     /// Prepares for a workload that `began` at a time.
     pub(crate) fn new(name: String, id: IntentId, began: Time) -> Self {
-        let (staging, trees, deleted, failures, report) = Default::default();
-        let rules = Rules { id, began, is_source: false };
+        let (staging, trees, staged, deleted, failures, report) = Default::default();
+        let rules = Rules::new(id, began);
         let home = std::env::home_dir();
-        Self { rules, suffix: format!(".{name}"), name, home, staging, trees, deleted, failures, report }
+        Self { rules, suffix: format!(".{name}"), name, home, staging, trees, staged, deleted, failures, report }
     }
 
-    /// Takes a file, a folder or a symbolic link. It stays out of the user's folders until [`Self::finish`], which also reports if it
+    /// Takes a file, a folder or a link. It stays out of the user's folders until [`Self::finish`], which also reports if it
     /// can't be written.
     ///
     /// # Errors
@@ -112,6 +116,11 @@ impl Delivery {
             unpacked => self.failures.extend(unpacked.with_context(|| cannot_write(&place.path())).err()),
         }
         Ok(())
+    }
+
+    /// Returns whether the batch has a file with this path in the archive, which a hard link can name.
+    pub(crate) fn has_staged(&self, path: &Path) -> bool {
+        self.staged.contains_key(path.as_os_str())
     }
 
     /// Takes a file or a link that the workload has deleted, with the digest that it was `sent` with, or a folder without one.
@@ -135,6 +144,7 @@ impl Delivery {
         if sent.is_none() {
             let _ = fs::remove_dir(path);
         } else if versions::digest_of(&path, u64::MAX) == sent {
+            self.rules.note(&path.symlink_metadata()?);
             self.move_earlier(folder, name)?;
             self.report.deleted.insert(path);
         }
@@ -156,18 +166,18 @@ impl Delivery {
             btree_map::Entry::Occupied(known) => known.into_mut(),
             btree_map::Entry::Vacant(new) => {
                 let path = self.staging.path_near(folder)?;
-                let files = fs::create_dir(&path).and_then(|()| Destination::exact(&path))?;
+                let files = fs::create_dir(&path).and_then(|()| Sink::exact(&path))?;
                 new.insert(Tree { path, files, entries: BTreeMap::new(), repositories: BTreeSet::new() })
             }
         };
 
         // A disk that ignores letter case may have one place for two entries.
-        if tree.files.is_folder(&name)?.is_some_and(|was_folder| !(was_folder && is_folder)) {
+        if tree.files.find(&name)?.is_some_and(|old| !(old.entry.kind == Kind::Folder && is_folder)) {
             let mut others = (1..).map(|number| beside(&name, &self.suffix, number));
-            let other = others.find(|other| !matches!(tree.files.is_folder(other), Ok(Some(_)))).unwrap_or_default();
+            let other = others.find(|other| !matches!(tree.files.find(other), Ok(Some(_)))).unwrap_or_default();
             self.report.beside.push(folder.join(&other));
             if is_folder {
-                tree.files.rename(&name, other.as_os_str())?;
+                tree.files.rename(&name, &other)?;
                 tree.entries.insert(other, (None, None));
             } else {
                 name = other;
@@ -182,10 +192,23 @@ impl Delivery {
         let replaces = entry.details.replaces;
         if let (Kind::Symlink(target), Some(_)) = (&entry.kind, &harmless.top) {
             let text = [target.as_os_str().as_bytes(), b"\n"].concat();
-            tree.files.create(&name, &Kind::File, Attributes::default(), &*text)?;
+            tree.files.create(&tree::Entry::new(&name, Kind::File), &*text)?;
+        } else if let Kind::HardLink(first) = &entry.kind {
+            let first = self.staged.get(first.as_os_str()).ok_or(io::ErrorKind::InvalidData)?;
+            // The names may go to different file systems, or to one without hard links.
+            if tree.files.adopt(first, &name).is_err() {
+                tree.files.create(
+                    &tree::Entry { attributes, ..tree::Entry::new(&name, Kind::File) },
+                    fs::File::open(first)?,
+                )?;
+            }
         } else {
-            entry.path.clone_from(&name);
+            let original = std::mem::replace(&mut entry.path, name.clone());
+            let is_file = entry.kind == Kind::File;
             tree.files.write(entry)?;
+            if is_file {
+                self.staged.insert(original.into(), tree.path.join(&name));
+            }
         }
         tree.entries.insert(name, (replaces, is_folder.then_some(attributes)));
         tree.repositories.extend(harmless.repository.map(|repository| start.join(repository)));
@@ -196,6 +219,7 @@ impl Delivery {
     /// Forgets the batch, and removes the temporary folders.
     pub(crate) fn abandon(&mut self) {
         self.trees.clear();
+        self.staged.clear();
         self.deleted.clear();
         self.failures.clear();
         self.staging.clear();
@@ -206,6 +230,7 @@ impl Delivery {
     /// # Errors
     /// If some entries can't be written. All the others are.
     pub(crate) fn finish(&mut self, is_provisional: bool) -> anyhow::Result<()> {
+        self.staged.clear();
         for ((folder, name), sent) in std::mem::take(&mut self.deleted).into_iter().rev() {
             let deleted = self.delete(&folder, &name, sent);
             self.failures.extend(deleted.with_context(|| format!("cannot move {}", folder.join(name).display())).err());
@@ -241,7 +266,7 @@ impl Delivery {
         for (name, _) in tree.entries.iter().filter(|(_, (_, attributes))| is_provisional && attributes.is_none()) {
             self.report.lacks_attributes |= versions::mark_provisional(&tree.path.join(name), self.rules.id).is_err();
         }
-        let files = Destination::exact(&Path::new(".").join(folder))?;
+        let files = Sink::exact(&Path::new(".").join(folder))?;
         let mut merge = Merge { tree, folder, files, is_provisional, journals: BTreeSet::new() };
         self.merge_contents(&mut merge, Path::new(""), Path::new(""))?;
         merge.files.finish()?;
@@ -306,10 +331,10 @@ impl Delivery {
             Verdict::Merge => {
                 // A provider has no say in who can use a folder that the user already has. If the workload has made it read-only,
                 // it opens until the merge ends.
-                let Attributes { mode, modified } = attributes.unwrap_or_default();
+                let attributes = attributes.unwrap_or_default();
                 let own = path.symlink_metadata()?.mode() & 0o777;
-                let mode = mode.filter(|mode| mode & OWNER != OWNER).map(|_| own);
-                merge.files.create(&to, &Kind::Folder, Attributes { mode, modified }, io::empty())?;
+                let mode = attributes.mode.filter(|mode| mode & OWNER != OWNER).map(|_| own);
+                merge.set_folder(&to, Attributes { mode, ..attributes })?;
                 self.merge_contents(merge, name, &to)?;
             }
             _ if !is_folder => move_file(&from, &path)?,
@@ -339,10 +364,10 @@ impl Delivery {
         }
         for (inner, (_, attributes)) in merge.tree.entries.range(name.to_owned()..) {
             let Ok(inner) = inner.strip_prefix(name) else { break };
-            let Some(Attributes { mode, modified }) = *attributes else { continue };
+            let Some(attributes) = *attributes else { continue };
             // A later batch must be able to remove it.
-            let mode = mode.map(|mode| if merge.is_provisional { mode | OWNER } else { mode });
-            merge.files.create(&to.join(inner), &Kind::Folder, Attributes { mode, modified }, io::empty())?;
+            let mode = attributes.mode.map(|mode| if merge.is_provisional { mode | OWNER } else { mode });
+            merge.set_folder(&to.join(inner), Attributes { mode, ..attributes })?;
         }
         Ok(())
     }
@@ -357,6 +382,12 @@ impl Delivery {
             btree_map::Entry::Vacant(new) => new.insert(versions::new_earlier(folder)?),
         };
         versions::move_to(earlier, folder, name)
+    }
+}
+
+impl Merge<'_> {
+    fn set_folder(&mut self, path: &Path, attributes: Attributes) -> io::Result<()> {
+        self.files.create(&tree::Entry { attributes, ..tree::Entry::new(path, Kind::Folder) }, io::empty())
     }
 }
 

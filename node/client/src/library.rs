@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use archive::{Destination, Kind};
+use archive::Kind;
 use daemon_schema::{CheckRevisionBody, Done, Fetched, FolderParts, LibraryFile, PublishBody, RevisionBody, Uploaded};
 use kernel::Digest;
 use rear_proto::library::MAX_BLOBS;
@@ -200,13 +200,17 @@ async fn unpack(client: &Client, archive: Digest, to: PathBuf) -> anyhow::Result
     let bytes = BufReader::with_capacity(256 << 10, client.reader(routes::blob(archive)).await?);
     let unpacking = move || {
         fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
-        let mut destination = Destination::open(&to)?;
+        let mut destination = tree::Sink::readable(&to)?;
         let mut files = 0;
         archive::read(bytes, |entry| {
             let path = to.join(&entry.path);
-            // `library publish` stores no links, and those of a partner could lead anywhere.
-            ensure!(matches!(entry.kind, Kind::File | Kind::Folder), "{} is not a regular file", path.display());
-            files += usize::from(entry.kind == Kind::File);
+            // `library publish` stores no symbolic links, and those of a partner could lead anywhere.
+            ensure!(
+                matches!(entry.kind, Kind::File | Kind::HardLink(_) | Kind::Folder),
+                "{} is not a regular file",
+                path.display()
+            );
+            files += usize::from(entry.kind != Kind::Folder);
             destination.write(entry).with_context(|| format!("cannot write {}", path.display()))
         })?;
         Ok(files)

@@ -1,23 +1,23 @@
 //! Archives of files in the format tar: the input of a job, the result of a task, and a checkpoint.
 //!
-//! They have files, folders and links, with their permissions and their times, but without owners.
+//! They have files, folders, symbolic links and hard links, with their permissions and their times, but without owners.
 
 use std::{
     error::Error,
-    ffi::OsString,
-    fs::{File, Metadata},
+    fs::File,
     io::{self, BufReader, BufWriter, Read, Take, Write},
-    ops::Range,
-    os::unix::fs::MetadataExt as _,
-    path::{Path, PathBuf},
+    path::Path,
     sync::Arc,
 };
 
-use ::archive::{Destination, LocalFile};
+use ::archive::BLOCK;
 use kernel::Digest;
-use rustix::fs::FileType;
 use sha2::{Digest as _, Sha256};
-use tar::{Builder, EntryType, Header};
+use tar::Builder;
+use tree::{
+    Entry, Kind, Packer, Sink,
+    tar_file::{self, LARGE_FILE},
+};
 
 use crate::messages::Packed;
 
@@ -32,27 +32,19 @@ pub const DELETED: &str = "deleted";
 pub const MAX_FILES: usize = 100_000;
 /// A provider measures the disk at intervals, so a task can write this much before it is stopped. Sparse files can be far larger.
 const MAX_EXCESS: u64 = 64 << 30;
-/// Contents are padded to a multiple of this many bytes.
-const BLOCK: u64 = 512;
-/// From this size on, it pays to clone a file instead of copying it.
-const LARGE_FILE: u64 = 128 << 10;
 /// The usual block size of XFS and Btrfs.
 const DISK_BLOCK: u64 = 4096;
 
-/// How much an archive says about its folders and links.
+/// What an archive is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fidelity {
-    Exact,
-    /// Without their times, which would change the digest of an unchanged input. Folders are writable, so that files can be added or moved.
-    Input,
-}
-
-/// Where an archive has the contents of large files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Layout {
-    Compact,
-    /// At the start of a disk block, so that a file system can clone them out of the archive instead of copying them.
-    Aligned,
+pub(crate) enum Purpose {
+    Result,
+    /// Its folders are writable, so that files can be added or moved.
+    Checkpoint,
+    /// The same, and large files start at a disk block, so that a file system can clone them out of the archive.
+    Input {
+        keeps_hard_links: bool,
+    },
 }
 
 /// A part of a file.
@@ -115,27 +107,27 @@ pub const fn max_size(storage: u64) -> u64 {
     storage.saturating_add(MAX_EXCESS)
 }
 
-/// Writes a compact archive of files, each under a name, and returns its size and digest.
+/// Writes a checkpoint of files, each under a name, and returns its size and digest.
 pub(crate) fn pack<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<Packed> {
     let files = files.into_iter().map(|(path, name)| (path, name, None));
-    pack_with(files, to, Fidelity::Input, Layout::Compact, |_, contents, to| {
-        io::copy(&mut padded(contents), to).map(drop)
-    })
+    pack_with(files, to, Purpose::Checkpoint, |_, contents, to| io::copy(&mut padded(contents), to).map(drop))
 }
 
-/// Writes an archive of a job's input, whose receiver computes the digest.
+/// Writes an archive of a job's input, whose receiver computes the digest. Unless it `keeps_hard_links`, any of its entries, joined
+/// together, form an archive.
 ///
 /// # Errors
 /// If a file can't be read or becomes shorter meanwhile, with its path, or the archive can't be written.
 pub fn write<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
+    keeps_hard_links: bool,
     to: impl Write,
 ) -> io::Result<()> {
     let files = files.into_iter().map(|(path, name)| (path, name, None));
-    let written = pack_with(files, to, Fidelity::Input, Layout::Aligned, |_, contents, hashing| {
+    let written = pack_with(files, to, Purpose::Input { keeps_hard_links }, |_, contents, hashing| {
         hashing.size += ::archive::copy_contents(contents, &mut hashing.to)?;
         Ok(())
     });
@@ -153,23 +145,25 @@ pub(crate) fn padded(contents: Take<File>) -> impl Read {
 pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
     files: impl IntoIterator<Item = (P, N, Option<Digest>)>,
     to: W,
-    fidelity: Fidelity,
-    layout: Layout,
+    purpose: Purpose,
     mut write: impl FnMut(&Path, Take<File>, &mut Hashing<BufWriter<W>>) -> io::Result<()>,
 ) -> io::Result<Packed> {
     let mut output = Hashing::new(BufWriter::with_capacity(256 << 10, to));
+    let mut packer = Packer::new(purpose != Purpose::Input { keeps_hard_links: false });
     let mut append = |path: &Path, name: &Path, replaces| {
-        let mut file = LocalFile::open(path)?;
-        let Some(header) = header_of(&file.metadata, fidelity) else { return Ok(()) };
-        if header.mtime()? > 0 {
-            file.nanoseconds = file.metadata.mtime_nsec().try_into().unwrap_or(0);
+        let mut file = packer.open(path, name)?;
+        let Entry { kind, attributes, size, .. } = &mut file.entry;
+        if *kind == Kind::Special {
+            return Ok(());
         }
-        file.header = header;
+        let added = if *kind == Kind::Folder && purpose != Purpose::Result { 0o700 } else { 0 };
+        attributes.mode = attributes.mode.map(|mode| mode & 0o777 | added);
+        attributes.owner = None;
+        if matches!(purpose, Purpose::Input { .. }) && *kind == Kind::File && *size >= LARGE_FILE {
+            align(&mut output, &file.entry)?;
+        }
         file.replaces = replaces;
-        if layout == Layout::Aligned && file.metadata.is_file() && file.metadata.len() >= LARGE_FILE {
-            align(&mut output, name)?;
-        }
-        file.write_with(name, &mut output, |contents, output| write(path, contents, output))
+        file.write_with(&mut output, |contents, output| write(path, contents, output))
     };
     for (path, name, replaces) in files {
         let path = path.as_ref();
@@ -181,10 +175,8 @@ pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
 }
 
 /// Pads an archive with a comment, which all readers ignore, so that the contents of the next file start at a disk block.
-fn align<W: Write>(output: &mut Hashing<W>, name: &Path) -> io::Result<()> {
-    let mut headers = Builder::new(Vec::new());
-    headers.append_data(&mut file_header(0), name, io::empty())?;
-    let start = output.size() + headers.get_ref().len() as u64;
+fn align<W: Write>(output: &mut Hashing<W>, file: &Entry) -> io::Result<()> {
+    let start = output.size() + file.tar_headers(None)?.len() as u64;
     if start.is_multiple_of(DISK_BLOCK) {
         return Ok(());
     }
@@ -196,48 +188,22 @@ fn align<W: Write>(output: &mut Hashing<W>, name: &Path) -> io::Result<()> {
     output.write_all(comment.get_ref())
 }
 
-/// Returns `None` for a socket, a pipe or a device.
-fn header_of(metadata: &Metadata, fidelity: Fidelity) -> Option<Header> {
-    let mut header = file_header(0);
-    if metadata.is_symlink() {
-        header.set_entry_type(EntryType::Symlink);
-    } else if metadata.is_dir() {
-        header.set_entry_type(EntryType::Directory);
-    } else if metadata.is_file() {
-        header.set_size(metadata.len());
-    } else {
-        return None;
-    }
-    let is_exact = fidelity == Fidelity::Exact || metadata.is_file();
-    header.set_mode((metadata.mode() & 0o777) | if is_exact { 0 } else { 0o700 });
-    header.set_mtime(if is_exact { metadata.mtime().try_into().unwrap_or(0) } else { 0 });
-    Some(header)
-}
-
-fn file_header(size: u64) -> Header {
-    let mut header = Header::new_gnu();
-    header.set_size(size);
-    header.set_mode(0o644);
-    header.set_uid(0);
-    header.set_gid(0);
-    header
-}
-
 /// Returns the result of a task that has only output: its standard output, and its standard error.
 ///
 /// # Errors
 /// Never in practice: it writes to memory.
 pub fn of_output(streams: [&[u8]; 2]) -> io::Result<Vec<u8>> {
-    let mut builder = Builder::new(Vec::new());
-    for (name, bytes) in STREAMS.into_iter().zip(streams).filter(|(_, bytes)| !bytes.is_empty()) {
-        builder.append_data(&mut file_header(bytes.len() as u64), name, bytes)?;
+    let mut archive = Vec::new();
+    for (name, mut bytes) in STREAMS.into_iter().zip(streams).filter(|(_, bytes)| !bytes.is_empty()) {
+        Entry { size: bytes.len() as u64, ..Entry::new(name, Kind::File) }.write_tar(&mut bytes, &mut archive)?;
     }
-    builder.into_inner()
+    ::archive::write_end(&mut archive)?;
+    Ok(archive)
 }
 
 /// Unpacks an archive that may no longer have a name.
 pub(crate) fn unpack(archive: File, into: &Path) -> io::Result<()> {
-    let mut to = Destination::exact(into)?;
+    let mut to = Sink::exact(into)?;
     let read = ::archive::read(BufReader::with_capacity(256 << 10, archive), |entry| Ok(to.write(entry)?));
     read.map_err(|error: Box<dyn Error + Send + Sync>| error.downcast().map_or_else(io::Error::other, |error| *error))?;
     to.finish()
@@ -245,63 +211,20 @@ pub(crate) fn unpack(archive: File, into: &Path) -> io::Result<()> {
 
 /// Unpacks archives of input files. Large files are cloned if the file system allows it.
 pub(crate) fn unpack_input(archives: &[impl AsRef<Path>], into: &Path) -> io::Result<()> {
-    let mut to = Destination::exact(into)?;
-    archives.iter().try_for_each(|archive| to.unpack(archive.as_ref()))?;
+    let mut to = Sink::exact(into)?;
+    archives.iter().try_for_each(|archive| tar_file::unpack(archive.as_ref(), &mut to))?;
     to.finish()
 }
 
-/// Returns the name of each link in an archive, and the digest of its target's path.
-pub(crate) fn symlinks(archive: &Path) -> io::Result<Vec<(PathBuf, Digest)>> {
+/// Returns the entries of some archives, and where each has its contents.
+pub(crate) fn members(archives: &[impl AsRef<Path>]) -> io::Result<Vec<(Entry, Extent)>> {
     let mut found = Vec::new();
-    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
-        let entry = entry?;
-        if let Some(target) = entry.link_name_bytes() {
-            found.push((entry.path()?.into_owned(), Digest::of(&target)));
+    for archive in archives {
+        let file = Arc::<Path>::from(archive.as_ref());
+        for member in tar_file::members(&file)? {
+            let extent = Extent { file: Arc::clone(&file), offset: member.offset, size: member.entry.size };
+            found.push((member.entry, extent));
         }
-    }
-    Ok(found)
-}
-
-/// Returns the name, the kind and the size of each entry.
-pub(crate) fn kinds(archive: &Path) -> io::Result<Vec<(PathBuf, FileType, u64)>> {
-    let mut found = Vec::new();
-    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
-        let entry = entry?;
-        let kind = match entry.header().entry_type() {
-            EntryType::Directory => FileType::Directory,
-            EntryType::Symlink => FileType::Symlink,
-            _ => FileType::RegularFile,
-        };
-        found.push((entry.path()?.into_owned(), kind, entry.size()));
-    }
-    Ok(found)
-}
-
-/// Returns where an archive has the contents of the files that it has put into a folder.
-pub(crate) fn extents(archive: &Path, folder: &Path) -> io::Result<Vec<(OsString, Extent)>> {
-    let file = Arc::<Path>::from(archive);
-    let mut found = Vec::new();
-    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
-        let entry = entry?;
-        if entry.header().entry_type().is_file() {
-            let extent = Extent { file: Arc::clone(&file), offset: entry.raw_file_position(), size: entry.size() };
-            found.push((folder.join(entry.path()?).into_os_string(), extent));
-        }
-    }
-    Ok(found)
-}
-
-/// Returns the name of each entry, and where its headers and contents are. Any of these ranges, joined together, form an archive.
-///
-/// # Errors
-/// If the archive can't be read.
-pub fn entries(archive: &Path) -> io::Result<Vec<(PathBuf, Range<u64>)>> {
-    let mut start = 0;
-    let mut found = Vec::new();
-    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
-        let entry = entry?;
-        let end = entry.raw_file_position() + entry.size().next_multiple_of(BLOCK);
-        found.push((entry.path()?.into_owned(), std::mem::replace(&mut start, end)..end));
     }
     Ok(found)
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use crate::{
-    archive::{self, Fidelity},
+    archive::{self, Purpose},
     clock,
     family::{self, Family, OpenFiles},
     folder::Folder,
@@ -224,7 +224,7 @@ pub(crate) fn last(shared: &Shared, cut: &Cut, work: Option<&Folder>) -> io::Res
     let contents = resuming::contents(shared, &listing, work, &changes, fallback, saved.scratch.findings)?;
     let id = messages::new_id();
     let parcel = shared.parcel(id);
-    let packed = parcel.pack(&contents.items, Fidelity::Input).inspect_err(|_| parcel.remove())?;
+    let packed = parcel.pack(&contents.items, Purpose::Checkpoint).inspect_err(|_| parcel.remove())?;
     warn(shared, fallback.map(Fallback::warning));
     Ok(packed.map(|packed| (id, packed)))
 }

@@ -19,6 +19,7 @@ use rustix::{
     io::Errno,
 };
 use serde::{Deserialize, Serialize};
+use tree::Kind;
 
 use crate::{
     archive::{self, Extent},
@@ -188,14 +189,8 @@ impl Folder {
         let mut folder = Self { archives: origins.archives, ..Self::unlisted(path, out, &[]) };
         folder.originals.lock().unseen.extend(origins.unseen.into_iter().map(PathBuf::from));
         // Only the kinds and sizes of the input's files are still known.
-        let entries = folder.archives.iter().flat_map(|archive| archive::kinds(archive).unwrap_or_default());
-        let stamp = |kind: FileType, size| Stamp {
-            size,
-            mode: kind.as_raw_mode(),
-            modified: (!kind.is_dir()).then_some((0, 0)),
-            ..Stamp::default()
-        };
-        folder.unpacked = entries.map(|(name, kind, size)| (name, stamp(kind, size))).collect();
+        let members = archive::members(&folder.archives).unwrap_or_default();
+        folder.unpacked = members.into_iter().map(|(entry, _)| (entry.path.clone(), Stamp::of_kind(&entry))).collect();
         folder.before = folder.list(&everything());
         folder.before.retain(|name, stamp| fingerprints.contains(&fingerprint((name, stamp))));
         folder.unpacked.extend(folder.before.clone());
@@ -238,20 +233,21 @@ impl Folder {
 
     /// Returns where the archives of the input have each file.
     pub(crate) fn input(&self) -> io::Result<BTreeMap<OsString, Extent>> {
-        let all = self.archives.iter().map(|archive| archive::extents(archive, &self.path));
-        Ok(all.collect::<io::Result<Vec<_>>>()?.into_iter().flatten().collect())
+        let mut members = archive::members(&self.archives)?;
+        members.retain(|(entry, _)| matches!(entry.kind, Kind::File | Kind::HardLink(_)));
+        Ok(members.into_iter().map(|(entry, extent)| (self.path.join(entry.path).into(), extent)).collect())
     }
 
     /// Adds scattered files to the input, until the folder is cleared.
     fn add_own(&mut self, archive: &Path) -> io::Result<()> {
-        let names: Vec<_> = archive::entries(archive)?.into_iter().map(|(name, _)| name).collect();
+        let names: Vec<_> = archive::members(&[archive])?.into_iter().map(|(entry, _)| entry.path).collect();
         self.added.extend(names.iter().map(|name| first_missing(&self.path, name).to_owned()));
         let names = self.own.insert(names);
         self.archives.push(archive.to_owned());
         self.originals = Arc::default();
         archive::unpack_input(&[archive], &self.path)?;
         for name in &*names {
-            let stamp = Stamp::of(&self.path.join(name).symlink_metadata()?);
+            let stamp = listing::stamp(&self.path.join(name)).ok_or(io::ErrorKind::NotFound)?;
             for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
                 listing.insert(name.clone(), stamp);
             }
@@ -335,7 +331,7 @@ impl Folder {
     }
 
     pub(crate) fn stamp(&self, name: &Path) -> Option<Stamp> {
-        self.path.join(name).symlink_metadata().ok().map(|metadata| Stamp::of(&metadata))
+        listing::stamp(&self.path.join(name))
     }
 
     pub(crate) fn changes(&self) -> Changes {

@@ -2,10 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, Metadata},
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
+
+use rustix::fs::FileType;
+use tree::{Entry, Kind, Listed, Source};
 
 /// Files and folders by their relative paths.
 pub(crate) type Listing = BTreeMap<PathBuf, Stamp>;
@@ -23,17 +24,33 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
-    pub(crate) fn of(found: &Metadata) -> Self {
-        let modified = (!found.is_dir()).then(|| (found.mtime(), found.mtime_nsec()));
-        let changed = modified.map(|_| (found.ctime(), found.ctime_nsec()));
+    fn of(Listed { entry, stamp, .. }: &Listed) -> Self {
+        let known = Self::of_kind(entry);
         Self {
-            size: if found.is_file() { found.len() } else { 0 },
-            mode: found.mode(),
-            owner: (found.uid(), found.gid()),
-            modified,
-            changed,
+            mode: known.mode | entry.attributes.mode.unwrap_or_default(),
+            owner: entry.attributes.owner.unwrap_or_default(),
+            modified: known.modified.and(Some(stamp.modified)),
+            changed: known.modified.and(Some(stamp.changed)),
+            ..known
         }
     }
+
+    /// Returns a stamp with only the kind and the size of an entry.
+    pub(crate) fn of_kind(entry: &Entry) -> Self {
+        let kind = match entry.kind {
+            Kind::File | Kind::HardLink(_) => FileType::RegularFile,
+            Kind::Folder => FileType::Directory,
+            Kind::Symlink(_) => FileType::Symlink,
+            Kind::Special | Kind::Outside => FileType::Fifo,
+        };
+        let modified = (!kind.is_dir()).then_some((0, 0));
+        Self { size: entry.size, mode: kind.as_raw_mode(), modified, ..Self::default() }
+    }
+}
+
+pub(crate) fn stamp(path: &Path) -> Option<Stamp> {
+    let (mut source, name) = Source::around(path).ok()?;
+    source.find(name).ok()?.as_ref().map(Stamp::of)
 }
 
 /// Returns the parts that make up a whole folder.
@@ -49,10 +66,7 @@ pub(crate) fn contents(folder: &Path) -> Listing {
 /// Returns the entries at and below some paths that a walk through the whole folder would find. It follows no links, and leaves out
 /// the contents of skipped folders.
 pub(crate) fn of_parts(root: &Path, parts: &BTreeSet<PathBuf>, is_skipped: &dyn Fn(&Path) -> bool) -> Listing {
-    let is_entered = |folder: &Path| {
-        let path = root.join(folder);
-        folder.is_empty() || path.symlink_metadata().is_ok_and(|it| it.is_dir()) && !is_skipped(&path)
-    };
+    let Ok(source) = Source::open(root) else { return Listing::new() };
     let mut entered = BTreeMap::new();
     let mut found = Vec::new();
     let mut previous = None;
@@ -61,23 +75,21 @@ pub(crate) fn of_parts(root: &Path, parts: &BTreeSet<PathBuf>, is_skipped: &dyn 
             continue;
         }
         previous = Some(part);
-        if part.is_empty() {
-            find_inside(root, part, is_skipped, &mut found);
-        } else if part.ancestors().skip(1).all(|above| *entered.entry(above).or_insert_with(|| is_entered(above)))
-            && let Ok(metadata) = root.join(part).symlink_metadata()
-        {
-            find(root, part.clone(), &metadata, is_skipped, &mut found);
+        let mut above = part.ancestors().skip(1).filter(|folder| !folder.is_empty());
+        if above.all(|folder| *entered.entry(folder).or_insert_with(|| !is_skipped(&root.join(folder)))) {
+            found.extend(walk(&source, part, &|folder| is_skipped(&root.join(folder))));
         }
     }
     Listing::from_iter(found)
 }
 
-/// Adds a file or a folder, and the contents of a folder unless they are skipped.
+/// Adds a file or a folder, and the contents of a folder unless they are skipped. Its path may lead through links.
 pub(crate) fn add(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bool, listing: &mut Listing) {
-    let Ok(metadata) = root.join(relative).symlink_metadata() else { return };
-    let mut found = Vec::new();
-    find(root, relative.to_owned(), &metadata, is_skipped, &mut found);
-    listing.extend(found);
+    let Some((above, name)) = relative.parent().zip(relative.file_name()) else { return };
+    let top = root.join(above);
+    let Ok(source) = Source::open(&top) else { return };
+    let found = walk(&source, name.as_ref(), &|folder| is_skipped(&top.join(folder)));
+    listing.extend(found.into_iter().map(|(name, stamp)| (above.join(name), stamp)));
 }
 
 /// Removes the entries at and below a path.
@@ -86,23 +98,17 @@ pub(crate) fn remove_below(listing: &mut Listing, part: &Path) {
     listing.extract_if(part.to_owned().., |_, _| true).take(count).for_each(drop);
 }
 
-fn find(
-    root: &Path,
-    name: PathBuf,
-    metadata: &Metadata,
-    is_skipped: &dyn Fn(&Path) -> bool,
-    found: &mut Vec<(PathBuf, Stamp)>,
-) {
-    if metadata.is_dir() && !is_skipped(&root.join(&name)) {
-        find_inside(root, &name, is_skipped, found);
-    }
-    found.push((name, Stamp::of(metadata)));
-}
-
-fn find_inside(root: &Path, folder: &Path, is_skipped: &dyn Fn(&Path) -> bool, found: &mut Vec<(PathBuf, Stamp)>) {
-    for entry in fs::read_dir(root.join(folder)).into_iter().flatten().flatten() {
-        if let Ok(metadata) = entry.metadata() {
-            find(root, folder.join(entry.file_name()), &metadata, is_skipped, found);
+/// Returns what it can read at and below a path, except for the top.
+fn walk(source: &Source, start: &Path, is_skipped: &dyn Fn(&Path) -> bool) -> Vec<(PathBuf, Stamp)> {
+    let mut found = Vec::new();
+    let Ok(mut walk) = source.walk(start) else { return found };
+    while let Some(next) = walk.next() {
+        let Some(listed) = next.ok().filter(|listed| !listed.entry.path.is_empty()) else { continue };
+        if listed.entry.kind == Kind::Folder && is_skipped(&listed.entry.path) {
+            walk.skip_contents();
         }
+        let stamp = Stamp::of(&listed);
+        found.push((listed.entry.path, stamp));
     }
+    found
 }

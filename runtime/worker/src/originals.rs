@@ -10,6 +10,7 @@ use std::{
 };
 
 use kernel::Digest;
+use tree::Kind;
 
 use crate::archive::{self, Extent, Hashing};
 
@@ -27,9 +28,12 @@ pub(crate) struct Originals {
 impl Originals {
     pub(crate) fn digest(&mut self, archives: &[PathBuf], name: &Path) -> io::Result<Digest> {
         if !self.is_indexed {
-            for archive in archives {
-                self.extents.extend(archive::extents(archive, Path::new(""))?);
-                self.digests.extend(archive::symlinks(archive)?);
+            for (entry, extent) in archive::members(archives)? {
+                if let Kind::Symlink(target) = entry.kind {
+                    self.digests.insert(entry.path, Digest::of(target.as_os_str().as_encoded_bytes()));
+                } else if entry.kind != Kind::Folder {
+                    self.extents.insert(entry.path.into(), extent);
+                }
             }
             self.is_indexed = true;
         }

@@ -13,7 +13,7 @@ use std::{
 use kernel::Digest;
 
 use crate::{
-    archive::{self, Fidelity, Layout},
+    archive::{self, Purpose},
     family, folder,
     messages::Packed,
 };
@@ -55,7 +55,7 @@ impl Parcel {
     }
 
     /// Packs the items; `None` if there are none.
-    pub(crate) fn pack(&self, items: &[Item], fidelity: Fidelity) -> io::Result<Option<Packed>> {
+    pub(crate) fn pack(&self, items: &[Item], purpose: Purpose) -> io::Result<Option<Packed>> {
         if items.is_empty() {
             return Ok(None);
         }
@@ -69,16 +69,15 @@ impl Parcel {
         }
         let files = items.iter().map(|item| (&item.path, &item.name, item.replaces));
         let mut moves = Vec::new();
-        let packed =
-            archive::pack_with(files, File::create(&self.0)?, fidelity, Layout::Compact, |path, contents, to| {
-                let contents = &mut archive::padded(contents);
-                if movable.contains(path) {
-                    moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
-                    to.skip(contents)
-                } else {
-                    io::copy(contents, to).map(drop)
-                }
-            })?;
+        let packed = archive::pack_with(files, File::create(&self.0)?, purpose, |path, contents, to| {
+            let contents = &mut archive::padded(contents);
+            if movable.contains(path) {
+                moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
+                to.skip(contents)
+            } else {
+                io::copy(contents, to).map(drop)
+            }
+        })?;
         for (path, part) in moves {
             // A file may be in both a result and a checkpoint. The runner removes the originals.
             fs::hard_link(&path, &part).or_else(|_| fs::copy(&path, &part).map(drop))?;

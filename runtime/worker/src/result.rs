@@ -12,7 +12,7 @@ use rear_proto::{tasks::RESULTS_FOLDER, workload::Cause};
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::{
-    archive::{DELETED, FILES, Fidelity, STREAMS, max_size},
+    archive::{DELETED, FILES, Purpose, STREAMS, max_size},
     folder::{Written, is_unreadable},
     messages::Outcome,
     parcel::{Item, Parcel},
@@ -78,12 +78,12 @@ pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, stora
         may_move: false,
         replaces: *replaces,
     }));
-    outcome.archive = parcel.pack(&items, Fidelity::Exact).or_else(|error| {
+    outcome.archive = parcel.pack(&items, Purpose::Result).or_else(|error| {
         parcel.remove();
         *failure = failure.or(Some(cause_of(&error)));
         outcome.details.is_incomplete = true;
         notes.push(format!("cannot pack the files of the task: {error}"));
-        parcel.pack(&streams(&output), Fidelity::Exact)
+        parcel.pack(&streams(&output), Purpose::Result)
     })?;
     Ok(outcome)
 }

@@ -113,7 +113,7 @@ pub(crate) fn contents(
     let nothing = Changes::default();
     let Changes { scratch, deleted, .. } = if fallback.is_none() { changes } else { &nothing };
     let touched = changes.outputs.keys().chain(scratch.keys()).chain(deleted);
-    let top = Stamp::of(&fs::metadata(shared.path("checkpoint"))?);
+    let top = listing::stamp(&shared.path("checkpoint")).ok_or(io::ErrorKind::NotFound)?;
     let mut manifest = Manifest {
         deleted: deleted.iter().map(OsString::from).collect(),
         originals: touched.filter_map(|name| Some((name.into(), work?.input_version(name)?))).collect(),

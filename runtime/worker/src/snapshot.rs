@@ -154,9 +154,21 @@ impl Snapshot {
             for path in changes.iter().filter(|path| self.can_restore(path)) {
                 is_unfinished |= with_access(path, || remove(path, was_folder(path)))?;
             }
+            // A change shows under all names of a file, so they are restored together.
+            let mut first_names = BTreeMap::new();
             for path in &changes {
-                if let Some((state, content)) = self.entries.get_mut(path.as_os_str()) {
-                    is_unfinished |= with_access(path, || create(path, state, content))?;
+                let Some((state, content)) = self.entries.get(path.as_os_str()) else { continue };
+                let first =
+                    state.file.filter(|_| state.hard_links > 1).map(|file| *first_names.entry(file).or_insert(path));
+                is_unfinished |= match first.filter(|first| *first != path) {
+                    Some(first) => {
+                        with_access(path, || fs::hard_link(first, path).or_else(|_| create(path, state, content)))?
+                    }
+                    None => with_access(path, || create(path, state, content))?,
+                };
+            }
+            for path in &changes {
+                if let Some((state, _)) = self.entries.get_mut(path.as_os_str()) {
                     *state = State::of(&fs::symlink_metadata(path)?);
                 }
             }

@@ -8,10 +8,10 @@ use tar::{EntryType, Header};
 /// The type that `tar --listed-incremental` gives to folders. Their content is a list of their files.
 pub(crate) const LISTED_FOLDER: u8 = b'D';
 /// The key of the PAX record for [`Details::replaces`].
-pub(crate) const REPLACES: &str = "TOMBOLO.replaces";
+pub const REPLACES: &str = "TOMBOLO.replaces";
 /// Starts the unused end of a GNU header if the nine digits of its time's fraction follow. A PAX record would double the size of a
 /// small file.
-pub(crate) const FRACTION: &str = "nanosec=";
+pub const FRACTION: &str = "nanosec=";
 
 #[derive(Debug, Default)]
 pub struct Details {
@@ -99,7 +99,7 @@ pub(crate) fn lacks_files(list: impl BufRead) -> io::Result<bool> {
     Ok(false)
 }
 
-pub(crate) fn exact_time(header: &Header) -> Option<(i64, u32)> {
+fn exact_time(header: &Header) -> Option<(i64, u32)> {
     let digits = header.as_gnu()?.pad.strip_prefix(FRACTION.as_bytes())?;
     Some((header.mtime().ok()?.cast_signed(), str::from_utf8(digits).ok()?.parse().ok()?))
 }

@@ -4,13 +4,15 @@
 //! missing, whenever the node is killed or the disk fills up.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::{self, BufReader},
     path::{Path, PathBuf},
     thread,
 };
 
-use archive::{Destination, Entry, Kind, Unreadable};
+use ::tree::Sink;
+use archive::{Entry, Kind, Unreadable};
 use kernel::Digest;
 use parking_lot::Mutex;
 
@@ -40,6 +42,8 @@ struct Progress {
     /// What is in the folder so far.
     tree: Tree,
     entries: u64,
+    /// Their times are set last, because any part may add to them.
+    folders: BTreeMap<PathBuf, ::tree::Entry>,
     /// The bytes that count towards the store's quota for this folder.
     reserved: u64,
 }
@@ -77,11 +81,11 @@ impl Unpacking {
     pub fn add(&self, part: &Part, make_room: impl Fn(u64)) -> Result<(), StoreError> {
         let Blob { digest, size } = part.blob();
         let blob = self.store.file(digest).ok_or(StoreError::UnknownBlob(digest))?;
-        let mut destination = self.written(Destination::open(&self.temporary))?;
+        let mut destination = self.written(Sink::readable(&self.temporary))?;
         let step = size.min(RESERVATION_STEP);
         match part {
             Part::File(name, _, attributes) => {
-                let hard_link = |file: &Path| self.written(destination.hard_link(file, name.as_ref()));
+                let hard_link = |file: &Path| self.written(destination.adopt(file, name.as_ref()));
                 let copied =
                     self.store.place(digest, *attributes, hard_link, |bytes| self.count(0, bytes, 0, &make_room))?;
                 let mut progress = self.progress.lock();
@@ -94,7 +98,9 @@ impl Unpacking {
             Part::Archive(_) => {
                 let archive = File::open(&blob).during("read an archive", &blob)?;
                 archive::read(BufReader::with_capacity(READ_BUFFER, archive), |entry| {
-                    if entry.kind != Kind::Folder {
+                    if entry.kind == Kind::Folder {
+                        self.progress.lock().folders.insert(entry.path.clone(), (&entry).into());
+                    } else {
                         self.count(1, disk_use(&entry), step, &make_room)?;
                     }
                     self.written(destination.write(entry))?;
@@ -111,6 +117,10 @@ impl Unpacking {
         let path = folders.tree(self.manifest);
         let mut progress = self.progress.lock();
         let tree = std::mem::take(&mut progress.tree);
+        self.written(Sink::readable(&self.temporary).and_then(|mut sink| {
+            progress.folders.values().try_for_each(|folder| sink.create(folder, io::empty()))?;
+            sink.finish()
+        }))?;
 
         // Somebody may have deleted an earlier folder, which the store still counts.
         self.store.remove_tree(self.manifest)?;

@@ -9,6 +9,7 @@
 //! | `sink.rs` | creates, replaces and removes entries in a folder |
 //! | `attributes.rs` | owners, permissions, times and extended attributes |
 //! | `holes.rs` | the parts of a file without data |
+//! | `tar_writer.rs`, `tar_file.rs` | writes entries as tar; lists, filters and unpacks an archive on disk |
 
 mod attributes;
 mod entry;
@@ -16,6 +17,10 @@ pub mod holes;
 mod root;
 mod sink;
 mod source;
+pub mod tar_file;
+mod tar_writer;
+#[cfg(test)]
+mod tests;
 
 pub use archive::Kind;
 pub use attributes::{Attributes, Extended};
@@ -24,3 +29,4 @@ pub use root::Root;
 pub use sink::{MAX_DEPTH, Sink};
 pub use source::{HardLinks, Listed, Source, Walk};
 pub use system::files::Stamp;
+pub use tar_writer::{LocalFile, Packer};

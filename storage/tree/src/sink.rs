@@ -101,6 +101,11 @@ impl Sink {
         self.lacks_attributes
     }
 
+    /// Returns whether a hard link may name a path.
+    pub fn has_written(&self, path: &Path) -> bool {
+        self.files.as_ref().is_none_or(|files| files.contains(path.as_os_str()))
+    }
+
     /// Writes an entry of an archive.
     pub fn write(&mut self, entry: archive::Entry<'_>) -> io::Result<()> {
         self.create(&Entry::from(&entry), entry.content)
@@ -247,7 +252,7 @@ impl Sink {
     }
 
     fn create_hard_link(&mut self, first: &Path, path: &Path) -> io::Result<()> {
-        let is_earlier = first != path && self.files.as_ref().is_none_or(|files| files.contains(first.as_os_str()));
+        let is_earlier = first != path && self.has_written(first);
         // A symbolic link would lead elsewhere from another folder.
         let found = self.find(first)?.filter(|found| is_earlier && found.entry.kind == Kind::File);
         let Some(found) = found else {

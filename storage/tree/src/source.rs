@@ -58,6 +58,12 @@ impl Source {
         Ok(Self { root: Root::open(folder)? })
     }
 
+    /// Opens the folder that contains a path, and returns the path's name in it. That is empty for a path such as `/`.
+    pub fn around(path: &Path) -> io::Result<(Self, &Path)> {
+        let (folder, name) = folder_and_name(path);
+        Ok((Self::open(folder)?, name))
+    }
+
     /// Returns what is at a path, if anything is, and no link is on the way.
     pub fn find(&mut self, path: &Path) -> io::Result<Option<Listed>> {
         find(&mut self.root, path)
@@ -179,6 +185,10 @@ impl HardLinks {
             }
         }
     }
+}
+
+pub(crate) fn folder_and_name(path: &Path) -> (&Path, &Path) {
+    path.parent().zip(path.file_name().map(Path::new)).unwrap_or((path, Path::new("")))
 }
 
 pub(crate) fn find(root: &mut Root, path: &Path) -> io::Result<Option<Listed>> {

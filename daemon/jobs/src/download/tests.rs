@@ -8,13 +8,18 @@ use worker::messages::Packed;
 use super::*;
 use crate::store::{Journal, tests::entry};
 
-/// Returns a result with files (`NAME=TEXT`) and links (`NAME>TARGET`), whose names nothing has checked.
+/// Returns a result with files (`NAME=TEXT`), links (`NAME>TARGET`) and hard links (`NAME>>FIRST`), whose names nothing has checked.
 fn result(task: u32, members: &[&str]) -> Entry {
     let mut builder = Builder::new(Vec::new());
     for member in members {
         let (name, text) = member.split_once(['=', '>']).unwrap();
         let is_symlink = member.contains('>');
         let name = format!("files/{name}");
+        if let Some(first) = text.strip_prefix('>') {
+            let link = ::tree::Entry::new(name, Kind::HardLink(Path::new("files").join(first)));
+            link.write_tar(&mut io::empty(), builder.get_mut()).unwrap();
+            continue;
+        }
         builder.append_pax_extensions([("path", name.as_bytes()), ("linkpath", text.as_bytes())]).unwrap();
         let content = if is_symlink { "" } else { text };
         let mut header = Header::new_gnu();
@@ -56,6 +61,7 @@ fn members(download: &Download, results: &[Entry]) -> anyhow::Result<Vec<String>
         let name = member.path.display().to_string().replace(&mark, "untrusted");
         match member.kind {
             Kind::Symlink(target) => members.push(format!("{name}>{}", target.display())),
+            Kind::HardLink(first) => members.push(format!("{name}>>{}", first.display())),
             _ if member.kind == Kind::Folder || name.ends_with(TABLE) || name.ends_with(OWNER) => {}
             _ => members.push(format!("{name}={}", io::read_to_string(member.content)?)),
         }
@@ -100,6 +106,15 @@ fn shared_folder_is_inside_and_has_each_version_once_with_its_journal() {
             ["job/data/db=a", "job/data/same=s", "job/data/db.job-2=b", "job/data/db.job-2-wal=w"]
         );
     }
+}
+
+#[test]
+fn hard_link_follows_its_file_to_another_name() {
+    let results = [1, 2].map(|task| result(task, &[&format!("out/a={task}"), "out/b>>out/a", "out/c>>missing"]));
+    assert_eq!(
+        members(&sweep("out:all"), &results).unwrap(),
+        ["job/all/a=1", "job/all/b>>job/all/a", "job/all/a.job-2=2", "job/all/b.job-2>>job/all/a.job-2"]
+    );
 }
 
 #[test]

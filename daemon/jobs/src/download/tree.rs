@@ -1,6 +1,6 @@
 //! Writes a tar archive that people can unpack with any program, although providers have chosen its names.
 //!
-//! No name occurs twice, and each folder comes before its contents. Links come last, and the deepest of them first. So nothing is
+//! No name occurs twice, and each folder comes before its contents. Symbolic links come last, and the deepest of them first. So nothing is
 //! unpacked through a link, even on a disk that takes two different names for the same.
 
 use std::{
@@ -12,15 +12,14 @@ use std::{
 };
 
 use anyhow::ensure;
-use archive::Attributes;
 use kernel::{Digest, Time};
 use layout::{MAX_NAMES, MIN_NAME, beside};
-use tar::{Builder, EntryType, Header};
+use tree::{Attributes, Entry, Kind};
 
 use super::replaced::Replaced;
 
 pub(super) struct Tree<'a> {
-    builder: Builder<&'a mut dyn Write>,
+    output: &'a mut dyn Write,
     /// The time of items that have none.
     now: Time,
     items: BTreeMap<PathBuf, (Item, Attributes)>,
@@ -41,12 +40,13 @@ pub(super) enum Item {
         digest: Option<Digest>,
     },
     Symlink(PathBuf),
+    /// Another name for the file at a path.
+    HardLink(PathBuf),
 }
 
 impl<'a> Tree<'a> {
     pub(super) fn new(output: &'a mut dyn Write, now: Time) -> Self {
-        let builder = Builder::new(output);
-        Self { builder, now, items: BTreeMap::new(), bytes: 0, suffix: String::new(), replaced: Replaced::default() }
+        Self { output, now, items: BTreeMap::new(), bytes: 0, suffix: String::new(), replaced: Replaced::default() }
     }
 
     /// Adds an item and the folders above it. Returns its path, which is beside the `wanted` one if something different has that.
@@ -83,35 +83,54 @@ impl<'a> Tree<'a> {
         let mut path = wanted.to_owned();
         let mut conflicts = 0;
         while let Some((other, _)) = self.items.get(&path) {
-            if *other == item && !matches!(item, Item::File { digest: None, .. }) {
+            if self.is_same(other, &item) {
                 return Ok(path);
             }
             conflicts += 1;
             path = beside(wanted, &self.suffix, conflicts);
         }
 
-        let target = if let Item::Symlink(target) = &item { target.as_os_str().as_bytes() } else { &[] };
+        let target = if let Item::Symlink(target) | Item::HardLink(target) = &item {
+            target.as_os_str().as_bytes()
+        } else {
+            &[]
+        };
         let texts = [path.as_os_str().as_bytes(), target].concat();
         // Other programs end a name at a zero byte, and would see a name that nobody has checked.
         ensure!(!texts.contains(&0), "a file has an invalid name");
         self.bytes += texts.len().max(MIN_NAME);
         ensure!(self.bytes <= MAX_NAMES, "there are too many files");
         if !matches!(item, Item::Symlink(_)) {
-            self.builder.append_data(&mut header(&item, attributes, self.now), &path, content)?;
+            entry(&path, &item, attributes, self.now).write_tar(content, self.output)?;
         }
         self.items.insert(path.clone(), (item, attributes));
         Ok(path)
+    }
+
+    fn is_same(&self, one: &Item, other: &Item) -> bool {
+        let [one, other] = [one, other].map(|item| self.resolve(item));
+        one == other && !matches!(one, Item::File { digest: None, .. })
+    }
+
+    /// Returns the file that a hard link names, and any other item itself.
+    fn resolve<'b>(&'b self, mut item: &'b Item) -> &'b Item {
+        while let Item::HardLink(first) = item
+            && let Some((earlier, _)) = self.items.get(first)
+        {
+            item = earlier;
+        }
+        item
     }
 
     pub(super) fn finish(mut self) -> io::Result<Replaced> {
         let mut items = Vec::from_iter(&self.items);
         items.sort_by_cached_key(|(path, _)| Reverse(path.components().count()));
         for (path, (item, attributes)) in items {
-            if let Item::Symlink(target) = item {
-                self.builder.append_link(&mut header(item, *attributes, self.now), path, target)?;
+            if matches!(item, Item::Symlink(_)) {
+                entry(path, item, *attributes, self.now).write_tar(&mut io::empty(), self.output)?;
             }
         }
-        self.builder.finish()?;
+        archive::write_end(&mut self.output)?;
         for (path, (item, _)) in self.items {
             self.replaced.insert(path, item == Item::Folder);
         }
@@ -119,17 +138,17 @@ impl<'a> Tree<'a> {
     }
 }
 
-fn header(item: &Item, Attributes { mode, modified }: Attributes, now: Time) -> Header {
-    let (kind, size, mode) = match item {
-        // The owner must be able to add the links.
-        Item::Folder => (EntryType::Directory, 0, mode.unwrap_or(0o755) | 0o700),
-        Item::File { size, .. } => (EntryType::Regular, *size, mode.unwrap_or(0o644)),
-        Item::Symlink(_) => (EntryType::Symlink, 0, 0o777),
+fn entry(path: &Path, item: &Item, mut attributes: Attributes, now: Time) -> Entry {
+    let (kind, size) = match item {
+        Item::Folder => (Kind::Folder, 0),
+        Item::File { size, .. } => (Kind::File, *size),
+        Item::Symlink(target) => (Kind::Symlink(target.clone()), 0),
+        Item::HardLink(first) => (Kind::HardLink(first.clone()), 0),
     };
-    let mut header = Header::new_gnu();
-    header.set_entry_type(kind);
-    header.set_size(size);
-    header.set_mode(mode);
-    header.set_mtime(modified.map_or(now.0 / 1000, |(seconds, _)| seconds.try_into().unwrap_or_default()));
-    header
+    if kind == Kind::Folder {
+        // The owner must be able to add the links.
+        attributes.mode = attributes.mode.map(|mode| mode | 0o700);
+    }
+    attributes.modified.get_or_insert(((now.0 / 1000).cast_signed(), 0));
+    Entry { size, attributes, ..Entry::new(path, kind) }
 }

@@ -1,14 +1,13 @@
 //! Packs a local file or folder for a container.
 
 use std::{
-    fs,
     io::{self, BufWriter, Write},
     path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
-use archive::LocalFile;
 use tokio::sync::mpsc;
+use tree::{Kind, Listed, Packer, Source};
 
 use crate::{
     packing::secrets::{self, NEVER_UPLOADED},
@@ -32,49 +31,53 @@ impl Write for Pieces {
     }
 }
 
-/// The paths to send, each with its name in the archive.
+/// The entries to send, each with its name in the archive.
 pub(super) struct Listing {
-    entries: Vec<(PathBuf, PathBuf)>,
+    source: Source,
+    /// The path of the source.
+    folder: PathBuf,
+    entries: Vec<(Listed, PathBuf)>,
     stamps: Stamps,
 }
 
-/// Lists `source` under this name; with an empty name, only the content of the folder.
-pub(super) fn list(source: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) -> anyhow::Result<Listing> {
-    secrets::ensure_not_own(source)?;
-    let mut waiting = vec![(source.to_owned(), name.to_owned())];
+/// Lists `path` under this name; with an empty name, only the content of the folder.
+pub(super) fn list(path: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) -> anyhow::Result<Listing> {
+    secrets::ensure_not_own(path)?;
+    let cannot_read = || format!("cannot read {}", path.display());
+    let folder = path.parent().unwrap_or(path).to_owned();
+    let (source, start) = Source::around(path).with_context(cannot_read)?;
+    let mut walk = source.walk(start)?;
     let mut entries = Vec::new();
-    while let Some((path, name)) = waiting.pop() {
-        let mut visit = || {
-            let kind = fs::symlink_metadata(&path)?.file_type();
-            if secrets::is_own(&path) {
-                leave_out(&path, NEVER_UPLOADED);
-                return Ok(());
-            }
-            if kind.is_dir() {
-                for entry in fs::read_dir(&path)? {
-                    let entry = entry?;
-                    waiting.push((entry.path(), name.join(entry.file_name())));
-                }
-            } else if !kind.is_file() && !kind.is_symlink() {
-                leave_out(&path, "it is a special file, such as a socket, pipe or device");
-                return Ok(());
-            }
-            entries.extend((!name.is_empty()).then(|| (path.clone(), name.clone())));
-            Ok(())
-        };
-        unless_removed(visit()).with_context(|| format!("cannot read {}", path.display()))?;
+    let mut stamps = Vec::new();
+    while let Some(listed) = walk.next().transpose().with_context(cannot_read)? {
+        let path = folder.join(&listed.entry.path);
+        let name: PathBuf = name.iter().chain(listed.entry.path.strip_prefix(start)?).collect();
+        if secrets::is_own(&path) {
+            leave_out(&path, NEVER_UPLOADED);
+            walk.skip_contents();
+        } else if listed.entry.kind == Kind::Special {
+            leave_out(&path, "it is a special file, such as a socket, pipe or device");
+        } else if !name.is_empty() {
+            stamps.push((path, (listed.entry.kind == Kind::File).then_some(listed.stamp)));
+            entries.push((listed, name));
+        }
     }
-    let stamps = Stamps::take(entries.iter().map(|(path, _)| path), Symlinks::Kept);
-    Ok(Listing { entries, stamps })
+    Ok(Listing { source, folder, entries, stamps: Stamps::of(stamps.into_iter(), Symlinks::Kept) })
 }
 
 /// Sends the archive. Returns the files that have been changed or removed since they were listed.
-pub(super) fn pack(Listing { entries, stamps }: Listing, to: mpsc::Sender<Vec<u8>>) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn pack(listing: Listing, to: mpsc::Sender<Vec<u8>>) -> anyhow::Result<Vec<PathBuf>> {
+    let Listing { mut source, folder, entries, stamps } = listing;
     let mut output = BufWriter::with_capacity(PIECE, Pieces(to));
-    for (path, name) in entries {
-        let written = match LocalFile::open(&path) {
-            Ok(file) => file.write(&name, &mut output),
-            Err(error) => unless_removed(Err(error)),
+    // A provider accepts no hard links, because its engine would create them as root.
+    let mut packer = Packer::new(false);
+    for (listed, name) in entries {
+        let path = folder.join(&listed.entry.path);
+        let written = match packer.open_listed(&mut source, listed, &name) {
+            Ok(file) => file.write(&mut output),
+            // Temporary files and journals come and go.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
         };
         // Without the marker at its end, the provider discards the archive.
         written.with_context(|| format!("cannot read {}", path.display()))?;
@@ -84,14 +87,9 @@ pub(super) fn pack(Listing { entries, stamps }: Listing, to: mpsc::Sender<Vec<u8
     Ok(changed)
 }
 
-/// Temporary files and journals come and go, so one that has disappeared doesn't fail the copy.
-fn unless_removed(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
-}
-
 #[cfg(test)]
 mod tests {
-    use std::fs::File;
+    use std::fs::{self, File};
 
     use super::*;
 

@@ -9,7 +9,8 @@ use std::{
 };
 
 use anyhow::Context as _;
-use archive::{Destination, Entry, Kind};
+use archive::{Entry, Kind};
+use tree::Sink;
 
 const LEADS_OUT: &str = "its path leads outside the destination folder";
 
@@ -27,7 +28,7 @@ pub(super) fn unpack(
         Some((parent, name)) => (Path::new(".").join(parent), Path::new(name)),
         None => (root.clone(), Path::new("")),
     };
-    let opened = fs::create_dir_all(&folder).and_then(|()| Destination::exact(&folder));
+    let opened = fs::create_dir_all(&folder).and_then(|()| Sink::exact(&folder)).map(Sink::atomic);
     let to = opened.with_context(|| format!("cannot copy to {}", root.display()))?;
     let mut copy = Copy { to, folder: &folder, name, top, files: Written::default() };
     archive::read(bytes, |entry| {
@@ -49,7 +50,7 @@ fn below_root(name: &Path, top: Option<&Path>) -> Option<PathBuf> {
 
 /// A copy with a `name` in a `folder`.
 struct Copy<'a> {
-    to: Destination,
+    to: Sink,
     folder: &'a Path,
     name: &'a Path,
     top: Option<&'a Path>,
@@ -58,7 +59,7 @@ struct Copy<'a> {
 
 impl Copy<'_> {
     /// Writes one entry; returns the reason if it is left out.
-    fn write(&mut self, mut entry: Entry<'_>) -> io::Result<Option<&'static str>> {
+    fn write(&mut self, entry: Entry<'_>) -> io::Result<Option<&'static str>> {
         if entry.kind == Kind::Outside {
             return Ok(Some(LEADS_OUT));
         }
@@ -79,21 +80,12 @@ impl Copy<'_> {
             // An existing folder keeps its permissions.
             Kind::Folder if old.is_some_and(|old| old.is_dir()) => {}
             Kind::Symlink(target) if archive::symlink_target(inner, target).is_none() => return Ok(Some(LEADS_OUT)),
-            Kind::Folder | Kind::Symlink(_) => self.to.write(Entry { path: name, ..entry })?,
-            Kind::File => {
-                // An older file stays until the new one is whole.
-                let temporary = name.with_file_name(format!(".tombolo-{}", std::process::id()));
-                entry.path.clone_from(&temporary);
-                self.to.write(entry)?;
-                self.to.rename(&temporary, name.as_os_str())?;
-            }
-            Kind::HardLink(target) => {
-                let first = below_root(target, self.top).map(|target| self.folder.join(self.name).join(target));
-                let is_copied = |first: &PathBuf| {
-                    fs::symlink_metadata(first).is_ok_and(|file| file.is_file() && self.files.contains(first, &file))
-                };
-                let Some(first) = first.filter(is_copied) else { return Ok(Some(LEADS_OUT)) };
-                self.to.hard_link(&first, &name)?;
+            Kind::Folder | Kind::Symlink(_) | Kind::File => self.to.write(Entry { path: name, ..entry })?,
+            Kind::HardLink(first) => {
+                let first =
+                    below_root(first, self.top).map(|first| self.name.iter().chain(&first).collect::<PathBuf>());
+                let Some(first) = first.filter(|first| self.to.has_written(first)) else { return Ok(Some(LEADS_OUT)) };
+                self.to.write(Entry { path: name, kind: Kind::HardLink(first), ..entry })?;
             }
             Kind::Special | Kind::Outside => return Ok(Some("it is a special file, such as a socket, pipe or device")),
         }

@@ -5,26 +5,25 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use archive::{Attributes, Destination, Kind};
 use layout::MAX_NAME;
+use tree::{Entry, Kind, Sink};
 
 /// Completes the changed files of a `.git` to a repository that borrows all other objects from the user's. `files` go to the user's
 /// `folder`, and have it at the path `staged` until then. Returns the steps that get its commits; none if no branch has changed.
 pub(super) fn make_fetchable(
-    files: &mut Destination,
+    files: &mut Sink,
     staged: &Path,
     repository: &Path,
     folder: &Path,
     remote: &str,
 ) -> io::Result<Vec<String>> {
-    let mut has = |name| files.is_folder(&repository.join(name)).map(|found| found.is_some());
+    let mut has = |name| files.find(&repository.join(name)).map(|found| found.is_some());
     if !has("refs")? && !has("packed-refs")? {
         return Ok(Vec::new());
     }
     let shallow = if has("shallow")? { " --update-shallow" } else { "" };
     let has_head = has("HEAD")?;
-    let mut create =
-        |name, kind, text: &str| files.create(&repository.join(name), &kind, Attributes::default(), text.as_bytes());
+    let mut create = |name, kind, text: &str| files.create(&Entry::new(repository.join(name), kind), text.as_bytes());
     create("refs", Kind::Folder, "")?;
     create("objects", Kind::Folder, "")?;
     if !has_head {

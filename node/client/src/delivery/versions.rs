@@ -4,6 +4,7 @@
 //! them without touching anything that the user has added or edited. A file system with coarse times loses the mark.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File, Metadata},
     io::{self, Read as _},
     os::unix::{
@@ -17,6 +18,7 @@ use ignore::WalkBuilder;
 use kernel::{Digest, IntentId, Time};
 use layout::EARLIER;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
+use system::files::Stamp;
 
 pub(crate) struct Rules {
     pub(crate) id: IntentId,
@@ -24,6 +26,8 @@ pub(crate) struct Rules {
     pub(crate) began: Time,
     /// Whether files go back to where they were sent from, so that any other version than the sent one is an edit.
     pub(crate) is_source: bool,
+    /// The unedited files with several names, without their `ctime`: moving one name changes that for the others.
+    unedited: BTreeSet<Stamp>,
 }
 
 /// What happens to the user's file.
@@ -43,9 +47,24 @@ pub(super) enum Verdict {
 }
 
 impl Rules {
+    pub(super) const fn new(id: IntentId, began: Time) -> Self {
+        Self { id, began, is_source: false, unedited: BTreeSet::new() }
+    }
+
+    /// Notes the state of a file before one of its names is moved or replaced.
+    pub(super) fn note(&mut self, file: &Metadata) {
+        if file.is_file() && file.nlink() > 1 && !has_changed_since(file, self.began) {
+            self.unedited.insert(Stamp { changed: (0, 0), ..Stamp::of(file) });
+        }
+    }
+
+    fn is_edited(&self, file: &Metadata) -> bool {
+        has_changed_since(file, self.began) && !self.unedited.contains(&Stamp { changed: (0, 0), ..Stamp::of(file) })
+    }
+
     /// Judges the file at `path`. The new version `from` replaces the one that was `sent`.
     pub(super) fn judge(
-        &self,
+        &mut self,
         from: &Path,
         path: &Path,
         sent: Option<Digest>,
@@ -55,22 +74,22 @@ impl Rules {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Verdict::Absent),
             old => old?,
         };
+        self.note(&old);
         let new = from.symlink_metadata()?;
         if old.is_dir() && new.is_dir() {
             return Ok(Verdict::Merge);
         }
         if old.is_dir() {
             let mut all = WalkBuilder::new(path).standard_filters(false).build();
-            let is_old = all.all(|entry| {
-                entry.and_then(|entry| entry.metadata()).is_ok_and(|file| !has_changed_since(&file, self.began))
-            });
+            let is_old =
+                all.all(|entry| entry.and_then(|entry| entry.metadata()).is_ok_and(|file| !self.is_edited(&file)));
             return Ok(if is_old { Verdict::Move } else { Verdict::Stay });
         }
         if self::is_provisional(path, self.id) {
             return Ok(Verdict::Overwrite);
         }
 
-        let is_edited = has_changed_since(&old, self.began) || self.is_source && sent.is_some();
+        let is_edited = self.is_edited(&old) || self.is_source && sent.is_some();
         // A provisional file is overwritten later, so it can't stand for one of the user's.
         let may_absorb = !is_edited && !is_provisional;
         let is_alike = old.file_type() == new.file_type();

@@ -294,7 +294,8 @@ impl Input {
         }
         if let Some(listing) = listing {
             let own = if scattered.is_empty() { Vec::new() } else { parts::divide(scattered, MAX_ARCHIVES / 2) };
-            let common = parts::divide(&listing.files, MAX_ARCHIVES - own.len());
+            let common = parts::join_hard_links(&listing.files);
+            let common = parts::divide(&common, MAX_ARCHIVES - own.len());
             let mut names = Vec::new();
             let mut archives = Vec::new();
             for (groups, ending) in [(common, ARCHIVE_ENDING), (own, Worker::SCATTERED)] {

@@ -43,7 +43,11 @@ pub(super) struct Unpacker {
 fn stage(writer: &mut Writer, task: u32, has_failed: bool, path: &Path, entry: Entry<'_>) -> anyhow::Result<()> {
     let is_folder = entry.kind == Kind::Folder;
     writer.remarks.written.extend(writer.destinations.matching(path, is_folder).filter(|_| !has_failed));
-    let is_plain = matches!(entry.kind, Kind::File | Kind::Folder | Kind::Symlink(_));
+    let is_plain = match &entry.kind {
+        Kind::File | Kind::Folder | Kind::Symlink(_) => true,
+        Kind::HardLink(first) => writer.delivery.has_staged(first),
+        Kind::Special | Kind::Outside => false,
+    };
     let Some(to) = writer.destinations.of_file(task, has_failed, path, is_folder).filter(|_| is_plain) else {
         writer.remarks.leave_out(path);
         return Ok(());

@@ -388,6 +388,7 @@ mod tests {
             is_folder: !name.contains('.'),
             mode: 0,
             stamp: None,
+            has_other_names: false,
         };
         let files = [".b.csv", "a.csv", "old", "old/.c.csv", "old/a.csv"].map(file);
         for (pattern, expected) in [

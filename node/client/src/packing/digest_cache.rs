@@ -75,10 +75,15 @@ impl Entry {
                     headers.extend(stamp.size.to_le_bytes());
                     headers.extend([stamp.modified.0, stamp.modified.1].map(i64::to_le_bytes).as_flattened());
                 }
-                None if file.is_folder => {}
-                None => headers.extend(fs::read_link(&file.path).ok()?.as_os_str().as_bytes()),
+                None => {
+                    let found = fs::symlink_metadata(&file.path).ok()?;
+                    headers.extend([found.mtime(), found.mtime_nsec()].map(i64::to_le_bytes).as_flattened());
+                    if !file.is_folder {
+                        headers.extend(fs::read_link(&file.path).ok()?.as_os_str().as_bytes());
+                    }
+                }
             }
-            headers.push(0);
+            headers.push(file.has_other_names.into());
         }
         Some(Self { path: cache.join(Digest::of(&headers).to_string()), state: state(files) })
     }

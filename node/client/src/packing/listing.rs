@@ -8,10 +8,10 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use archive::MAX_DEPTH;
 use compose::Permitted;
 use kernel::Digest;
 use system::files::Stamp;
+use tree::MAX_DEPTH;
 
 use super::{
     decisions::Undecided,
@@ -41,6 +41,8 @@ pub struct File {
     pub mode: u32,
     /// The state of a regular file when it was listed.
     pub(crate) stamp: Option<Stamp>,
+    /// Whether it stays one file with its other names, if they travel too.
+    pub(crate) has_other_names: bool,
 }
 
 /// The contents of a working folder or a mount.
@@ -107,7 +109,9 @@ pub struct Walk<'a> {
 impl File {
     pub fn new(path: PathBuf, name: PathBuf, metadata: &Metadata) -> Self {
         let size = if metadata.is_file() { metadata.len() } else { 0 };
-        Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp: Stamp::of_file(metadata) }
+        let has_other_names = metadata.is_file() && metadata.nlink() > 1;
+        let stamp = Stamp::of_file(metadata);
+        Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp, has_other_names }
     }
 
     pub const fn is_symlink(&self) -> bool {

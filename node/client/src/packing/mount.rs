@@ -93,7 +93,8 @@ impl LocalMount {
     }
 
     async fn upload_files(&self, client: &Client, files: &[File]) -> anyhow::Result<FolderParts> {
-        let parts = parts::of_folder(files, MAX_PARTS);
+        let files = parts::join_hard_links(files);
+        let parts = parts::of_folder(&files, MAX_PARTS);
         upload::upload_folder(client, &parts, &format!("packing {}", self.shown)).await
     }
 

@@ -263,7 +263,10 @@ impl OwnedPart {
     fn write(&self, to: &mut dyn Write) -> io::Result<()> {
         let mut to = Counting { to, written: 0, progress: &self.progress };
         match self.borrowed() {
-            Part::Archive(files) => worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), to),
+            Part::Archive(files) => {
+                let keeps_hard_links = files.iter().any(|file| file.has_other_names);
+                worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), keeps_hard_links, to)
+            }
             Part::Single(file) => {
                 let copied = fs::File::open(&file.path).and_then(|content| {
                     let size = content.metadata()?.len();

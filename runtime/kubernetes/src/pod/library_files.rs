@@ -5,25 +5,22 @@
 //! this node ── attach of the API server ── init container of this program ── emptyDir ── containers
 //! ```
 //!
-//! Each entry of the stream has its [`Kind`] (u8), the length of its path (u24), the path, the length of its content (u64), its
-//! permissions (u32), its time (i64) and the content. A path without letters ends the stream.
+//! The stream is a tar archive.
 
-use std::ffi::OsString;
-use std::fs::{self, File, Metadata};
-use std::io::{self, BufWriter, Read, Write};
-use std::os::unix::ffi::OsStringExt as _;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::error::Error;
+use std::fs;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{Destination, Details, Entry};
 use driver::library::Folders;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::api::AttachParams;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
+use tree::{Kind, Packer, Sink, Source};
 
 use crate::cluster::Cluster;
 use crate::cluster::errors::message;
@@ -35,21 +32,10 @@ pub(crate) const RECEIVER: &str = "tombolo-files";
 pub(crate) const FOLDER: &str = "/tombolo-files";
 /// The command with which this program calls [`receive_files`].
 const COMMAND: &str = "receive-files";
-/// Longest path of a file.
-const MAX_PATH: u64 = 4096;
 /// Bytes that are sent at once.
 const BLOCK: usize = 64 << 10;
 /// Pause before the next attempt after a failed one.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// What an entry is. A change of the format needs new numbers, so that an older image fails instead of writing wrong files.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    File = 4,
-    EmptyFolder = 5,
-    /// Its content is its target.
-    Symlink = 6,
-}
 
 /// Returns the command of the init container.
 pub(crate) fn command() -> Vec<String> {
@@ -107,7 +93,7 @@ async fn write_all(to: &mut (impl AsyncWrite + Unpin), folders: &Folders) -> io:
     let (sender, mut blocks) = mpsc::channel(16);
     let folders = folders.clone();
     let reading =
-        tokio::task::spawn_blocking(move || write_entries(BufWriter::with_capacity(BLOCK, Blocks(sender)), &folders));
+        tokio::task::spawn_blocking(move || write_archive(BufWriter::with_capacity(BLOCK, Blocks(sender)), &folders));
     while let Some(block) = blocks.recv().await {
         to.write_all(&block).await?;
     }
@@ -130,110 +116,32 @@ impl Write for Blocks {
 }
 
 /// Links are sent as links. A borrower has chosen their targets, so this node must never follow them.
-fn write_entries(mut to: impl Write, folders: &Folders) -> io::Result<()> {
+fn write_archive(mut to: impl Write, folders: &Folders) -> io::Result<()> {
     for (volume, folder) in folders {
-        let mut rest = vec![(folder.clone(), PathBuf::from(volume))];
-        while let Some((folder, folder_name)) = rest.pop() {
-            let entries = fs::read_dir(&folder)?.collect::<Result<Vec<_>, _>>()?;
-            if entries.is_empty() {
-                write_header(&mut to, Kind::EmptyFolder, &folder_name, 0, &fs::metadata(&folder)?)?;
-            }
-            for entry in entries {
-                let name = folder_name.join(entry.file_name());
-                let metadata = entry.metadata()?;
-                if metadata.is_dir() {
-                    rest.push((entry.path(), name));
-                } else if metadata.is_symlink() {
-                    let target = fs::read_link(entry.path())?.into_os_string().into_vec();
-                    write_header(&mut to, Kind::Symlink, &name, target.len() as u64, &metadata)?;
-                    to.write_all(&target)?;
-                } else {
-                    write_header(&mut to, Kind::File, &name, metadata.len(), &metadata)?;
-                    archive::copy_contents(File::open(entry.path())?.take(metadata.len()), &mut to)?;
-                }
-            }
-        }
+        Packer::new(true).write_tree(&Source::open(folder)?, Path::new(""), volume.as_ref(), &mut to)?;
     }
-    to.write_all(&[0; 4])?;
-    to.flush()
-}
-
-fn write_header(to: &mut impl Write, kind: Kind, path: &Path, size: u64, metadata: &Metadata) -> io::Result<()> {
-    let path = path.as_os_str().as_encoded_bytes();
-    let mut start = u32::try_from(path.len()).map_err(io::Error::other)?.to_be_bytes();
-    start[0] = kind as u8;
-    to.write_all(&start)?;
-    to.write_all(path)?;
-    to.write_all(&size.to_be_bytes())?;
-    to.write_all(&metadata.mode().to_be_bytes())?;
-    to.write_all(&metadata.mtime().to_be_bytes())
+    archive::write_end(&mut to)
 }
 
 /// The program in the init container: writes the files that arrive below a folder. It succeeds only if all have arrived.
 ///
 /// # Errors
 /// If the stream ends early, or a file can't be written.
-pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
+pub fn receive_files(from: impl Read, folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
-    let mut destination = Destination::open(folder)?;
-    loop {
-        let mut start = read_array(&mut from)?;
-        let code = std::mem::take(&mut start[0]);
-        let length = u32::from_be_bytes(start);
-        if length == 0 {
-            return Ok(());
+    let mut sink = Sink::readable(folder)?;
+    let read = archive::read(BufReader::with_capacity(BLOCK, from), |entry| {
+        // The top of a volume belongs to the kubelet.
+        let is_top = entry.kind == Kind::Folder && entry.path.iter().count() == 1;
+        if is_top {
+            fs::create_dir_all(folder.join(&entry.path))?;
+        } else {
+            sink.write(entry)?;
         }
-        let Some(path) = archive::inside(&read_path(&mut from, length.into())?) else {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a file's path points outside its folder"));
-        };
-        let size = u64::from_be_bytes(read_array(&mut from)?);
-        let mode = u32::from_be_bytes(read_array(&mut from)?) & 0o777;
-        let modified = i64::from_be_bytes(read_array(&mut from)?);
-        let mut content = (&mut from).take(size);
-
-        let known = [Kind::File, Kind::EmptyFolder, Kind::Symlink];
-        let kind = match known.into_iter().find(|kind| *kind as u8 == code) {
-            Some(Kind::File) => archive::Kind::File,
-            Some(Kind::EmptyFolder) => archive::Kind::Folder,
-            Some(Kind::Symlink) => archive::Kind::Symlink(read_path(&mut content, size)?),
-            None => {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "the node and its runtime.kube-image have different versions",
-                ));
-            }
-        };
-        let details = Details::default();
-        let extents = Vec::new();
-        destination.write(Entry {
-            path,
-            kind,
-            mode: Some(mode),
-            modified: Some(modified),
-            details,
-            size,
-            extents,
-            content: &mut content,
-        })?;
-        if content.limit() > 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-    }
-}
-
-fn read_array<const N: usize>(from: &mut impl Read) -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    from.read_exact(&mut bytes)?;
-    Ok(bytes)
-}
-
-fn read_path(from: &mut impl Read, length: u64) -> io::Result<PathBuf> {
-    if length > MAX_PATH {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "a path is too long"));
-    }
-    let mut bytes = vec![0; length as usize];
-    from.read_exact(&mut bytes)?;
-    Ok(OsString::from_vec(bytes).into())
+        Ok(())
+    });
+    read.map_err(|error: Box<dyn Error + Send + Sync>| io::Error::other(error))?;
+    sink.finish()
 }
 
 /// Returns the init container, with the security and the limits of the pod's own containers.
@@ -259,7 +167,8 @@ pub(crate) fn receiver(
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::os::unix::fs::{PermissionsExt as _, symlink};
+    use std::fs::File;
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 
     use super::*;
 
@@ -277,7 +186,7 @@ mod tests {
         symlink("/etc/hostname", from.path().join("link")).unwrap();
         let mut sent = Vec::new();
         write_all(&mut sent, &Folders::from([("heart".to_owned(), from.path().to_owned())])).await.unwrap();
-        assert!(receive_files(&sent[..sent.len() - 4], to.path()).is_err());
+        assert!(receive_files(&sent[..sent.len() - 1024], to.path()).is_err());
         receive_files(&sent[..], to.path()).unwrap();
         assert_eq!(fs::read_to_string(to.path().join("heart/data/schema.json")).unwrap(), "{}");
         assert_eq!(fs::read(to.path().join("heart/weights")).unwrap(), [7; 100_000]);

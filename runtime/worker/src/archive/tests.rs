@@ -2,7 +2,8 @@
 
 use std::{
     fs::{self, Permissions},
-    os::unix::fs::PermissionsExt as _,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    path::PathBuf,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -22,7 +23,7 @@ fn input_file_that_shrinks_while_it_is_read_is_an_error() -> io::Result<()> {
     }
     let file = tempfile::NamedTempFile::new()?;
     file.as_file().set_len(1 << 20)?;
-    let written = write([(file.path(), "table")], Truncating(file.as_file()));
+    let written = write([(file.path(), "table")], true, Truncating(file.as_file()));
     assert!(written.is_err_and(|error| error.to_string().contains("became shorter")));
     Ok(())
 }
@@ -39,7 +40,7 @@ fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io
         file.set_permissions(Permissions::from_mode(0o551))?;
     }
     let archive = from.path().join("archive");
-    write(files.map(|(name, _)| (from.path().join(name), name)), File::create(&archive)?)?;
+    write(files.map(|(name, _)| (from.path().join(name), name)), true, File::create(&archive)?)?;
     unpack_input(&[archive], to.path())?;
     let facts =
         |path: PathBuf| path.metadata().and_then(|metadata| Ok((metadata.mode(), metadata.mtime(), fs::read(&path)?)));
@@ -64,17 +65,18 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
         }
     }
     let archive = from.path().join("archive");
-    write(files.clone(), File::create(&archive)?)?;
-    let found = extents(&archive, Path::new(""))?;
+    write(files.clone(), false, File::create(&archive)?)?;
+    let found = members(&[&archive])?;
     assert_eq!(found.len(), files.len());
-    for (name, Extent { offset, size, .. }) in found {
+    for (Entry { path: name, .. }, Extent { offset, size, .. }) in found {
         assert!(size < LARGE_FILE || offset % 4096 == 0, "{} is at {offset}", name.display());
     }
 
     // Scattering joins entries in another order. An archive is also valid as a plain stream.
     let bytes = fs::read(&archive)?;
     let joined = from.path().join("joined");
-    let parts = entries(&archive)?.into_iter().rev().map(|(_, range)| &bytes[range.start as usize..range.end as usize]);
+    let parts = tar_file::members(&archive)?.into_iter().rev().map(|member| member.range);
+    let parts = parts.map(|range| &bytes[range.start as usize..range.end as usize]);
     fs::write(&joined, Vec::from_iter(parts).concat())?;
     let folders = ["whole", "joined", "streamed"].map(|name| to.path().join(name));
     folders.iter().try_for_each(fs::create_dir)?;

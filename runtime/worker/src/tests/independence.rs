@@ -42,7 +42,7 @@ pub(super) fn with_input() -> TempDir {
     [source.join("d/f"), input.clone()].iter().for_each(|path| fs::create_dir_all(path).unwrap());
     ["a", ".hidden", "ü*", "d/e", "d/f/g"].iter().for_each(|name| fs::write(source.join(name), "0\n").unwrap());
     symlink("d/e", source.join("b c")).unwrap();
-    archive::write(NAMES.map(|name| (source.join(name), name)), fs::File::create(input.join("1.tar")).unwrap())
+    archive::write(NAMES.map(|name| (source.join(name), name)), true, fs::File::create(input.join("1.tar")).unwrap())
         .unwrap();
     folder
 }
@@ -98,6 +98,25 @@ fn each_task_returns_the_files_that_it_changes_in_a_fresh_copy() {
             let expected = BTreeSet::from_iter(expected.filter(|name| out == "." || !name.contains(".hidden")));
             assert_eq!(found, expected, "seed {seed}, task {task}: {script}");
         }
+    }
+}
+
+#[test]
+fn each_task_finds_the_hard_links_of_the_input_and_returns_its_own() {
+    let folder = tempfile::tempdir().unwrap();
+    let [a, b, input] = ["a", "b", "input"].map(|name| folder.path().join(name));
+    fs::write(&a, "0\n").unwrap();
+    fs::hard_link(&a, &b).unwrap();
+    fs::create_dir(&input).unwrap();
+    archive::write([(a, "a"), (b, "b")], true, fs::File::create(input.join("1.tar")).unwrap()).unwrap();
+    let worker = Worker::start_in(folder, "echo {#} >>a; cat b".to_owned());
+    let (mut borrower, _) = worker.connect(brief(&["."]));
+    borrower.plan(&[1, 2], Share::default());
+    for task in 1..=2 {
+        let (outcome, files) = borrower.result();
+        assert_eq!(files["stdout"], format!("0\n{task}\n"));
+        let members = tree::tar_file::members(&worker.shared.path(&format!("results/{}", outcome.run))).unwrap();
+        assert_eq!(members.last().unwrap().entry.kind, tree::Kind::HardLink("files/a".into()));
     }
 }
 

@@ -52,7 +52,7 @@ pub(super) fn with_files(files: &[(&str, &str)]) -> TempDir {
         fs::write(at(name), text).unwrap();
         fs::File::open(at(name)).unwrap().set_modified(time).unwrap();
     }
-    archive::write(files.iter().map(|file| (at(file.0), file.0)), fs::File::create(at("input/1.tar")).unwrap())
+    archive::write(files.iter().map(|file| (at(file.0), file.0)), true, fs::File::create(at("input/1.tar")).unwrap())
         .unwrap();
     folder
 }

@@ -189,7 +189,7 @@ fn compare(seed: u64) {
     fs::create_dir(at("input")).unwrap();
     for (number, files) in listing.files.chunks(random.random_range(3..30)).enumerate() {
         let archive = File::create(at(&format!("input/{number:03}.tar"))).unwrap();
-        worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), archive).unwrap();
+        worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), true, archive).unwrap();
     }
     let lists = vec![List { values: values.clone(), ..List::default() }];
     fs::write(at("input").join(VALUES_FILE), serde_json::to_vec(&Values { lists, only: None }).unwrap()).unwrap();

@@ -206,7 +206,7 @@ fn check(seed: u64) -> bool {
     let (Ok(Some(listing)), Some(sent)) = (listed, sent) else { return false };
     fs::create_dir(at("input")).unwrap();
     let files = listing.files.iter().map(|file| (&file.path, &file.name));
-    worker::archive::write(files, File::create(at("input/0.tar")).unwrap()).unwrap();
+    worker::archive::write(files, true, File::create(at("input/0.tar")).unwrap()).unwrap();
 
     copy(&project, &sent, follow_links, &local);
     let start = contents(&local);

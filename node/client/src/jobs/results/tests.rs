@@ -55,7 +55,7 @@ impl Fetch {
     }
 }
 
-/// Packs files (`NAME=TEXT`), links (`NAME>TARGET`) and folders. `ENTRY<TEXT` replaces an input file with that text,
+/// Packs files (`NAME=TEXT`), links (`NAME>TARGET`), hard links (`NAME>>FIRST`) and folders. `ENTRY<TEXT` replaces an input file with that text,
 /// and `-NAME` is deleted.
 fn archive(entries: &[&str]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
@@ -70,7 +70,10 @@ fn archive(entries: &[&str]) -> Vec<u8> {
         let name = name.strip_prefix('-').map_or_else(|| format!("files/{name}"), |name| format!("deleted/{name}"));
         header.set_mode(0o4777);
         header.set_size(if entry.contains('=') { text.len() as u64 } else { 0 });
-        if entry.contains('>') {
+        if let Some(first) = text.strip_prefix('>') {
+            header.set_entry_type(EntryType::Link);
+            builder.append_link(&mut header, name, format!("files/{first}")).unwrap();
+        } else if entry.contains('>') {
             header.set_entry_type(EntryType::Symlink);
             builder.append_link(&mut header, name, text).unwrap();
         } else {
@@ -121,6 +124,28 @@ fn file_that_has_changed_since_the_start_stays() {
         assert_eq!(beside(), [folder.join(new)]);
         assert_eq!(read(folder, edited), "edited");
     }
+}
+
+#[test]
+fn hard_links_arrive_and_all_their_names_are_replaced_by_a_later_job() {
+    let directory = tempfile::tempdir().unwrap();
+    let folder = directory.path();
+    fs::create_dir(folder.join("other")).unwrap();
+    fs::write(folder.join("own"), "private").unwrap();
+    Fetch::later(folder, "out other").write(false, &["out/a=1", "other/b>>out/a", "out/c>>own"]);
+    let old = fs::metadata(folder.join("other/b")).unwrap();
+    assert_eq!(old.nlink(), 2);
+    assert!(!folder.join("out/c").exists());
+
+    let mut fetch = Fetch::new(folder, "out other", 2, 1);
+    let began = Time((old.ctime() * 1000 + old.ctime_nsec() / 1_000_000 + 1).cast_unsigned());
+    fetch.writer().delivery.rules.began = began;
+    // Moving the first name must change the file's `ctime` to a time after the start.
+    let probe = || tempfile::tempfile_in(folder).unwrap().metadata().unwrap();
+    while !crate::delivery::versions::has_changed_since(&probe(), began) {}
+    let writer = fetch.write(false, &["out/a=2", "other/b>>out/a"]);
+    assert!(writer.delivery.report.beside.is_empty());
+    assert_eq!(["out/a", "other/b"].map(|name| read(folder, name)), ["2"; 2]);
 }
 
 #[test]

@@ -1,14 +1,15 @@
 //! Stands in for `tar` in a borrower's container, with the rights of that container's user.
 
-use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use archive::{Kind, LocalFile, Unreadable};
+use archive::{Kind, Unreadable};
+use rustix::io::Errno;
 use tempfile::{NamedTempFile, PersistError};
+use tree::{Packer, Source};
 
 /// Bytes that are read and written at once.
 const BUFFER: usize = 256 << 10;
@@ -18,30 +19,10 @@ const STAGED: &str = ".tombolo-";
 /// Writes an archive with the entry `name` of a folder, and everything below it.
 pub(crate) fn pack(folder: &Path, name: &Path, to: impl Write) -> io::Result<()> {
     let mut output = BufWriter::with_capacity(BUFFER, to);
-    let mut rest = vec![name.to_owned()];
-    while let Some(next) = rest.pop() {
-        let (file, children) = match open(&folder.join(&next)) {
-            Ok(opened) => opened,
-            // Temporary files come and go.
-            Err(error) if error.kind() == io::ErrorKind::NotFound && next != name => continue,
-            Err(error) => return Err(at(&next, &error)),
-        };
-        file.write(&next, &mut output).map_err(|error| at(&next, &error))?;
-        rest.extend(children.iter().map(|child| next.join(child)));
-    }
+    let mut source = Source::open(folder)?;
+    source.find(name).and_then(|found| Ok(found.ok_or(Errno::NOENT)?)).map_err(|error| at(name, &error))?;
+    Packer::new(true).write_tree(&source, name, Path::new(""), &mut output)?;
     archive::write_end(&mut output)
-}
-
-/// Opens a path, and lists the names in it if it is a folder.
-fn open(path: &Path) -> io::Result<(LocalFile, Vec<OsString>)> {
-    let file = LocalFile::open(path)?;
-    let mut children = Vec::new();
-    if file.metadata.is_dir() {
-        for entry in fs::read_dir(path)? {
-            children.push(entry?.file_name());
-        }
-    }
-    Ok((file, children))
 }
 
 /// Unpacks an archive that the node has checked.
@@ -112,8 +93,6 @@ fn at(path: &Path, error: &io::Error) -> io::Error {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::os::unix::net::UnixListener;
-
     use super::*;
 
     #[test]
@@ -152,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_arrives_with_its_links_and_permissions_but_without_sockets() {
+    fn folder_arrives_with_its_links_and_permissions() {
         let from = tempfile::tempdir().unwrap();
         let to = tempfile::tempdir().unwrap();
         let site = from.path().join("site");
@@ -160,13 +139,11 @@ mod tests {
         fs::write(site.join("run"), "text").unwrap();
         fs::set_permissions(site.join("run"), Permissions::from_mode(0o751)).unwrap();
         symlink("run", site.join("link")).unwrap();
-        let _socket = UnixListener::bind(site.join("socket")).unwrap();
         let mut archive = Vec::new();
         pack(from.path(), "site".as_ref(), &mut archive).unwrap();
         unpack(&archive[..], to.path()).unwrap();
         let symlink_path = to.path().join("site/link");
         assert!(symlink_path.is_symlink());
-        assert!(!to.path().join("site/socket").exists());
         assert_eq!(fs::read_to_string(&symlink_path).unwrap(), "text");
         assert_eq!(fs::metadata(symlink_path).unwrap().permissions().mode() & 0o777, 0o751);
         assert!(unpack(&archive[..archive.len() - 1024], to.path()).is_err());
