@@ -1,7 +1,7 @@
 //! Adds the results of earlier jobs to the input of a job that has waited for them.
 //!
-//! The results of each job become one more archive, which has the same files as its download. All older archives lose
-//! the entries that these results replace, so no two archives disagree about a path.
+//! The results of each job become one more archive, which has the files of its download, under their own names. All older
+//! archives lose the entries that these results replace, so no two archives disagree about a path.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -104,7 +104,8 @@ impl Jobs {
         };
         ensure!(missing.is_empty(), "some of them are missing or damaged");
 
-        let download = Download { top: PathBuf::new(), ..self.describe(job).await?.context("a job has been deleted")? };
+        let download = self.describe(job).await?.context("a job has been deleted")?;
+        let download = Download { top: PathBuf::new(), is_for_user: false, ..download };
         // With a fixed time, all later jobs get the same archive, which is then stored and sent only once.
         let time = self.0.parts.agent.read(move |managers, _| managers.orchestrator.arrived(&job)).await?;
         let length = self.job(job).stored_beyond(0, Duration::ZERO).await;

@@ -20,7 +20,9 @@ use anyhow::{Context as _, ensure};
 use daemon_schema::{JobRecord, TaskResult, names::end_of};
 use futures::{StreamExt as _, stream::BoxStream};
 use kernel::{Digest, IntentId, Time};
-use layout::{Destinations, FAILED, OWNER, Place, RECORD, TABLE, Table, owner_text, read_entries, record_text};
+use layout::{
+    Destinations, FAILED, Harmless, OWNER, Place, RECORD, TABLE, Table, owner_text, read_entries, record_text,
+};
 use orchestrator::intent::Out;
 use tokio::sync::mpsc;
 use worker::{
@@ -51,6 +53,8 @@ pub struct Download {
     pub outs: Vec<Out>,
     pub is_shell: bool,
     pub has_ended: bool,
+    /// Whether it goes to the user's disk, where the names that tools trust, and links that lead outside, are set aside.
+    pub is_for_user: bool,
     /// The names of providers, by their ids.
     pub providers: BTreeMap<String, String>,
     pub record: Option<JobRecord>,
@@ -130,6 +134,14 @@ impl Download {
         Ok((table, offsets.into_values().collect()))
     }
 
+    fn harmless(&self, place: &Place, kind: &Kind) -> Harmless {
+        if self.is_for_user {
+            place.harmless(kind, self.job, None)
+        } else {
+            Harmless { name: place.name.clone(), ..Harmless::default() }
+        }
+    }
+
     fn add_result(&self, tree: &mut Tree<'_>, to: &Destinations, folder: &Folder, entry: &Entry) -> anyhow::Result<()> {
         let end = entry.outcome.end;
         let task = end.attempt.task;
@@ -152,14 +164,14 @@ impl Download {
             if let Ok(deleted) = member.path.strip_prefix(DELETED) {
                 let is_folder = member.details.replaces.is_none();
                 if let Some(place) = to.of_deleted(deleted, is_folder)
-                    && place.harmless(&Kind::File, self.job, None).top.is_none()
+                    && self.harmless(&place, &Kind::File).top.is_none()
                 {
                     tree.replaced.insert(place.path(), is_folder);
                 }
                 return Ok(());
             }
             let Some(mut place) = place_of(to, task, end.failure.is_some(), &member) else { return Ok(()) };
-            let harmless = place.harmless(&member.kind, self.job, None);
+            let harmless = self.harmless(&place, &member.kind);
             place.name = harmless.name;
             let mut wanted = place.path();
             // SQLite would apply a journal to whichever database has its name.

@@ -338,6 +338,7 @@ impl Jobs {
                 outs: out,
                 is_shell,
                 has_ended,
+                is_for_user: true,
                 providers,
                 record,
             })

@@ -43,6 +43,7 @@ fn sweep(out: &str) -> Download {
         outs: vec![out.parse().unwrap()],
         is_shell: false,
         has_ended: true,
+        is_for_user: true,
         providers: BTreeMap::new(),
         record: None,
     }
@@ -76,6 +77,15 @@ fn names_and_links_that_lead_outside_are_left_out_or_become_text() {
     assert_eq!(
         members(&sweep("out"), &[result]).unwrap(),
         ["job/out/1/root.untrusted=/etc\n", "job/out/1/up.untrusted=../..\n", "job/out/1/.envrc.untrusted=c"]
+    );
+}
+
+#[test]
+fn later_job_gets_the_names_and_links_as_they_were() {
+    let result = result(1, &["out/../../up=a", "out/latest>/work/out/1", "out/.envrc=c"]);
+    assert_eq!(
+        members(&Download { is_for_user: false, ..sweep("out") }, &[result]).unwrap(),
+        ["job/out/1/.envrc=c", "job/out/1/latest>/work/out/1"]
     );
 }
 
