@@ -1,10 +1,10 @@
-//! Temporary folders that hold the files of a result until all of it has arrived.
+//! Temporary folders that hold files until all of them have arrived. If a command is killed, the next one removes its folder.
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
-    fs::{self, File},
+    fs::{self, File, Permissions, TryLockError},
     io,
-    os::unix::fs::{MetadataExt as _, symlink},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink},
     path::{Path, PathBuf},
 };
 
@@ -15,13 +15,42 @@ use super::versions::set_time;
 /// The start of their names.
 const PREFIX: &str = ".tombolo-partial-";
 
+/// A private folder that is removed when it is dropped.
+pub struct Temporary {
+    folder: TempDir,
+    /// Tells other commands that it is in use.
+    _lock: File,
+}
+
 #[derive(Default)]
 pub(crate) struct Staging {
-    /// The temporary folders by their parents. A shared lock on the parent tells other commands that one is in use.
-    folders: BTreeMap<PathBuf, (TempDir, Option<File>)>,
+    /// The temporary folders by their parents.
+    folders: BTreeMap<PathBuf, Temporary>,
     /// The folders that have been searched for leftovers.
     swept: BTreeSet<PathBuf>,
     paths: u64,
+}
+
+impl Temporary {
+    pub(crate) fn new_in(parent: &Path) -> io::Result<Self> {
+        loop {
+            let folder = Builder::new().prefix(PREFIX).permissions(Permissions::from_mode(0o700)).tempdir_in(parent)?;
+            // Until it is locked, another command may take it for a leftover.
+            let lock = match File::open(&folder) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                opened => opened?,
+            };
+            // Some network file systems have no locks, and then no command removes leftovers.
+            let is_taken = matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock));
+            if !is_taken && folder.path().exists() {
+                return Ok(Self { folder, _lock: lock });
+            }
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.folder.path()
+    }
 }
 
 impl Staging {
@@ -30,17 +59,15 @@ impl Staging {
         let folder = Path::new(".").join(folder);
         let parent = folder.ancestors().find(|ancestor| ancestor.is_dir()).ok_or(io::ErrorKind::NotFound)?;
         // The user may have removed one along with the results so far.
-        self.folders.retain(|_, (temporary, _)| temporary.path().exists());
-        let (temporary, _) = match self.folders.entry(parent.to_owned()) {
+        self.folders.retain(|_, temporary| temporary.path().exists());
+        let temporary = match self.folders.entry(parent.to_owned()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 parent
                     .ancestors()
                     .filter(|ancestor| self.swept.insert(ancestor.to_path_buf()))
                     .for_each(remove_leftovers);
-                // Some network file systems have no locks, and then no command removes leftovers.
-                let lock = File::open(parent).ok().filter(|parent| parent.try_lock_shared().is_ok());
-                new.insert((Builder::new().prefix(PREFIX).tempdir_in(parent)?, lock))
+                new.insert(Temporary::new_in(parent)?)
             }
         };
         self.paths += 1;
@@ -54,12 +81,15 @@ impl Staging {
 }
 
 /// Removes the temporary folders of commands that were killed.
-fn remove_leftovers(parent: &Path) {
-    let entries = fs::read_dir(parent).into_iter().flatten().flatten();
-    let found: Vec<_> =
-        entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())).collect();
-    if !found.is_empty() && File::open(parent).is_ok_and(|parent| parent.try_lock().is_ok()) {
-        found.iter().for_each(|leftover| drop(fs::remove_dir_all(leftover.path())));
+pub(crate) fn remove_leftovers(parent: &Path) {
+    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+        if entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())
+            && entry.file_type().is_ok_and(|kind| kind.is_dir())
+            && let Ok(lock) = File::open(entry.path())
+            && lock.try_lock().is_ok()
+        {
+            let _ = fs::remove_dir_all(entry.path());
+        }
     }
 }
 
@@ -87,10 +117,10 @@ mod tests {
     fn only_the_folders_of_killed_commands_are_removed() {
         let directory = tempfile::tempdir().unwrap();
         let [killed, own] = [&format!("{PREFIX}abc"), ".tombolo-backup"].map(|name| directory.path().join(name));
-        [&killed, &own].iter().for_each(|folder| fs::create_dir_all(folder.join("1")).unwrap());
         let mut running = Staging::default();
         let file = running.path_near(&directory.path().join("results")).unwrap();
         fs::write(&file, "half").unwrap();
+        [&killed, &own].iter().for_each(|folder| fs::create_dir_all(folder.join("1")).unwrap());
         Staging::default().path_near(directory.path()).unwrap();
         assert!(!killed.exists());
         assert!(own.exists());

@@ -7,7 +7,6 @@ use std::{
 
 use anyhow::Context as _;
 use daemon_schema::Volume;
-use tempfile::TempDir;
 use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId};
 
 use super::{
@@ -17,7 +16,7 @@ use super::{
     select,
     staging::{self, Archive, SNAPSHOT},
 };
-use crate::{Client, error::WrongUsage, events::Metered};
+use crate::{Client, delivery::staging::Temporary, error::WrongUsage, events::Metered};
 
 /// Saves a volume of a backup, which `open` returns the output for.
 pub async fn export_backup(
@@ -59,7 +58,7 @@ pub async fn part(
     patience: Patience,
     volume: &Volume,
     inner: &Path,
-) -> anyhow::Result<(Archive, TempDir)> {
+) -> anyhow::Result<(Archive, Temporary)> {
     let folder = staging::temporary()?;
     let store = staging::open(folder.path())?;
     download(client, patience, volume, inner, &store, folder.path()).await?;

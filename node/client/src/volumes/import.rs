@@ -4,7 +4,6 @@ use std::{io::Read, path::PathBuf};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use daemon_schema::{Volume, VolumeState};
-use tempfile::TempDir;
 use volume_sync::{Error, Holes, Progress, Store, Summary, Transfer, VolumeId, Volumes};
 
 use super::{
@@ -15,6 +14,7 @@ use super::{
 };
 use crate::{
     Client,
+    delivery::staging::Temporary,
     events::Metered,
     text::{Cell as _, size},
 };
@@ -142,7 +142,7 @@ pub enum OldFiles {
 /// The files to write.
 enum Source {
     Folder(PathBuf),
-    Archive { store: Store, _folder: TempDir },
+    Archive { store: Store, _folder: Temporary },
 }
 
 impl Source {

@@ -2,19 +2,17 @@
 
 use std::{
     env,
-    fs::Permissions,
     io::{self, PipeReader, Read},
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     thread::{self, JoinHandle},
 };
 
 use anyhow::Context as _;
-use tempfile::TempDir;
 use volume_sync::{Error, Store, Summary};
 
 use crate::{
     Client,
+    delivery::staging::{Temporary, remove_leftovers},
     text::{Cell as _, count},
 };
 
@@ -49,12 +47,12 @@ impl Read for Archive {
 }
 
 /// Creates a private folder that is removed when it is dropped. It avoids `/tmp`, which is often in memory.
-pub(super) fn temporary() -> anyhow::Result<TempDir> {
+pub(super) fn temporary() -> anyhow::Result<Temporary> {
     let on_disk = Some(PathBuf::from("/var/tmp")).filter(|folder| env::var_os("TMPDIR").is_none() && folder.is_dir());
     let parent = on_disk.unwrap_or_else(env::temp_dir);
-    let folder =
-        tempfile::Builder::new().prefix("tombolo-").permissions(Permissions::from_mode(0o700)).tempdir_in(&parent);
-    folder.with_context(|| format!("cannot write to {}: set TMPDIR to another folder", parent.display()))
+    remove_leftovers(&parent);
+    Temporary::new_in(&parent)
+        .with_context(|| format!("cannot write to {}: set TMPDIR to another folder", parent.display()))
 }
 
 pub(super) fn open(folder: &Path) -> anyhow::Result<Store> {
