@@ -102,8 +102,8 @@ pub fn record_of(files: &Files) -> Record {
 
 /// Returns whether a volume differs from its submitted files. A large file always counts as changed, since this is asked often.
 pub fn is_changed(folder: &Path) -> io::Result<bool> {
-    let root = Root::open(folder)?;
-    let Some(record) = root.record()? else { return Ok(false) };
+    let mut root = Root::open(folder)?;
+    let Some(record) = root.record() else { return Ok(false) };
     for (path, (submitted, _)) in &record {
         if !matches!(root.find(path, MAX_BUNDLE as u64)?, Found::File { digest, .. } if digest == *submitted) {
             return Ok(true);
@@ -154,13 +154,13 @@ impl Seed {
         let outside = self.record.as_ref().filter(|file| file.is_file()).map(fs::read).transpose()?;
         let outside: Option<Record> = outside.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let is_outside = outside.is_some();
-        let stored = if is_outside { outside } else { root.record()? };
+        let stored = if is_outside { outside } else { root.record() };
         // A volume that a container has emptied still has its record.
         let is_new =
             stored.is_none() && fs::read_dir(folder)?.all(|entry| entry.is_ok_and(|entry| entry.file_name() == RECORD));
         let mut before = if is_new { Record::new() } else { stored.clone().unwrap_or(self.earlier) };
         if is_new {
-            root.hand_over(self.owner)?;
+            root.set_owner(self.owner)?;
         }
         let mut record = submitted.record();
         let mut is_base_known = stored.is_some();

@@ -25,7 +25,7 @@ mod tests;
 pub use archive::Kind;
 pub use attributes::{Attributes, Extended};
 pub use entry::Entry;
-pub use root::Root;
+pub use root::{Root, open_folder};
 pub use sink::{MAX_DEPTH, Sink};
 pub use source::{HardLinks, Listed, Source, Walk};
 pub use system::files::Stamp;

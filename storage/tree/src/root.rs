@@ -98,7 +98,7 @@ impl Root {
     }
 
     /// Like [`Self::folder`], with a function that opens each name on the way, and may create it.
-    pub(crate) fn folder_with(
+    pub fn folder_with(
         &mut self,
         path: &Path,
         open: &mut dyn FnMut(&File, &OsStr) -> io::Result<File>,
@@ -149,7 +149,8 @@ pub(crate) fn open_file(folder: &File, name: &OsStr, flags: OFlags, mode: Mode) 
     Ok(openat(folder, name, flags, mode)?.into())
 }
 
-pub(crate) fn open_folder(parent: &File, name: &OsStr) -> io::Result<File> {
+/// Opens a folder that is directly in another.
+pub fn open_folder(parent: &File, name: &OsStr) -> io::Result<File> {
     open_directory(|flags| openat(parent, name, flags | OFlags::NOFOLLOW, Mode::empty())).map_err(|error| {
         match Errno::from_io_error(&error) {
             Some(Errno::NOTDIR | Errno::LOOP) => {

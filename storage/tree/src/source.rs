@@ -64,6 +64,10 @@ impl Source {
         Ok((Self::open(folder)?, name))
     }
 
+    pub const fn root(&mut self) -> &mut Root {
+        &mut self.root
+    }
+
     /// Returns what is at a path, if anything is, and no link is on the way.
     pub fn find(&mut self, path: &Path) -> io::Result<Option<Listed>> {
         find(&mut self.root, path)

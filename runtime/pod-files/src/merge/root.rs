@@ -4,18 +4,13 @@
 //! failure, a file therefore never looks as if a container had shortened it.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::fs::{self, File, Permissions};
+use std::fs::File;
 use std::io::{self, BufReader};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use kernel::Digest;
-use rustix::fs::{
-    AtFlags, Gid, Mode, OFlags, Uid, chownat, mkdirat, openat, readlinkat, renameat, statat, symlinkat, unlinkat,
-};
-use rustix::io::Errno;
+use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, renameat, symlinkat, unlinkat};
+use tree::{Attributes, Kind, Source, open_folder};
 
 use super::submitted::{Content, digest_of_symlink};
 use super::{InlineFile, RECORD, Record};
@@ -46,28 +41,23 @@ pub(super) enum Found {
 
 /// The root folder of a volume.
 pub(super) struct Root {
-    path: PathBuf,
-    folder: File,
+    files: Source,
     /// The future path and the owner of each staged file.
     staged: Vec<(String, Owner)>,
 }
 
 impl Root {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { path: path.to_owned(), folder: File::open(path)?, staged: Vec::new() })
+        Ok(Self { files: Source::open(path)?, staged: Vec::new() })
     }
 
-    pub(super) fn hand_over(&self, owner: Owner) -> io::Result<()> {
-        hand_over(&self.folder, owner, FOLDER_MODE)
+    pub(super) fn set_owner(&mut self, owner: Owner) -> io::Result<()> {
+        attributes(owner, FOLDER_MODE).apply(self.files.root().top())
     }
 
-    pub(super) fn record(&self) -> io::Result<Option<Record>> {
-        let Ok(file) = open(&self.folder, RECORD, OFlags::NONBLOCK) else { return Ok(None) };
-        let metadata = file.metadata()?;
-        if !metadata.is_file() || metadata.len() > MAX_RECORD {
-            return Ok(None);
-        }
-        Ok(serde_json::from_reader(BufReader::new(file)).ok())
+    pub(super) fn record(&mut self) -> Option<Record> {
+        let (file, _) = self.files.read(RECORD.as_ref()).ok().filter(|(_, found)| found.entry.size <= MAX_RECORD)?;
+        serde_json::from_reader(BufReader::new(file)).ok()
     }
 
     pub(super) fn write_record(&mut self, record: &Record, owner: Owner) -> io::Result<()> {
@@ -77,76 +67,69 @@ impl Root {
         self.commit()
     }
 
-    pub(super) fn remove_record(&self) {
+    pub(super) fn remove_record(&mut self) {
         // Usually there is none.
-        let _ = unlinkat(&self.folder, RECORD, AtFlags::empty());
+        let _ = unlinkat(self.files.root().top(), RECORD, AtFlags::empty());
     }
 
     /// Returns what is at a path. A file with more than `most` bytes isn't read.
-    pub(super) fn find(&self, path: &str, most: u64) -> io::Result<Found> {
-        let (folder, name) = match self.parent(path, None) {
-            Ok(place) => place,
+    pub(super) fn find(&mut self, path: &str, most: u64) -> io::Result<Found> {
+        let path = Path::new(path);
+        let located = self.files.root().locate(path).map(drop);
+        let entry = match located.and_then(|()| self.files.find(path)) {
+            Ok(Some(found)) => found.entry,
+            Ok(None) => return Ok(Found::Nothing),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Found::Nothing),
             Err(_) => return Ok(Found::Other),
         };
-        if let Ok(target) = readlinkat(&folder, name, Vec::new()) {
-            let symlink = statat(&folder, name, AtFlags::SYMLINK_NOFOLLOW)?;
-            let digest = digest_of_symlink(OsStr::from_bytes(target.as_bytes()).as_ref());
-            return Ok(Found::File { digest, owner: Owner(symlink.st_uid, symlink.st_gid), mode: 0o644 });
-        }
-        let file = match open(&folder, name, OFlags::NONBLOCK) {
-            Ok(file) => file,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Found::Nothing),
-            Err(_) => return Ok(Found::Other),
+        let (user, group) = entry.attributes.owner.unwrap_or_default();
+        let (digest, mode) = match &entry.kind {
+            Kind::Symlink(target) => (digest_of_symlink(target), 0o644),
+            Kind::File if entry.size <= most => {
+                let Ok((file, _)) = self.files.read(path) else { return Ok(Found::Other) };
+                (Digest::of_content(file)?, entry.attributes.mode.unwrap_or_default())
+            }
+            Kind::File | Kind::Folder | Kind::HardLink(_) | Kind::Special | Kind::Outside => return Ok(Found::Other),
         };
-        let metadata = file.metadata()?;
-        if !metadata.is_file() || metadata.len() > most {
-            return Ok(Found::Other);
-        }
-        let owner = Owner(metadata.uid(), metadata.gid());
-        Ok(Found::File { digest: Digest::of_content(file)?, owner, mode: metadata.mode() })
+        Ok(Found::File { digest, owner: Owner(user, group), mode })
     }
 
-    /// Removes what an interrupted merge has staged. Earlier versions staged a single file under the folder's name.
-    pub(super) fn clear_staged(&self) -> io::Result<()> {
-        match unlinkat(&self.folder, STAGED, AtFlags::empty()) {
-            Ok(()) | Err(Errno::NOENT) => Ok(()),
-            Err(_) => fs::remove_dir_all(self.path.join(STAGED)),
-        }
+    /// Removes what an interrupted merge has staged.
+    pub(super) fn clear_staged(&mut self) -> io::Result<()> {
+        self.files.root().remove(STAGED.as_ref())
     }
 
     /// Writes a file that [`Self::commit`] will move to a path.
     pub(super) fn stage(&mut self, path: &str, content: &Content, owner: Owner, mode: u32) -> io::Result<()> {
+        let root = self.files.root();
         if self.staged.is_empty() {
-            mkdirat(&self.folder, STAGED, Mode::RWXU)?;
+            mkdirat(root.top(), STAGED, Mode::RWXU)?;
         }
-        let staging = open(&self.folder, STAGED, OFlags::DIRECTORY)?;
-        let name = self.staged.len().to_string();
+        let staged = Path::new(STAGED).join(self.staged.len().to_string());
         self.staged.push((path.to_owned(), owner));
 
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL;
         let file = match content {
             Content::Symlink(target) => {
-                symlinkat(target, &staging, &name)?;
-                let Owner(user, group) = owner;
-                let flags = AtFlags::SYMLINK_NOFOLLOW;
-                return Ok(chownat(&staging, &name, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)), flags)?);
+                let (staging, name) = root.locate(&staged)?;
+                symlinkat(target, staging, name)?;
+                return attributes(owner, mode).apply_to_symlink(staging, name);
             }
             Content::Inline(inline) => {
-                let file = open(&staging, &name, flags)?;
+                let file = root.file(&staged, flags)?;
                 inline.write_to(&file)?;
                 file
             }
             Content::File(original) => {
                 let mut original = File::open(original)?;
-                let mut file = open(&staging, &name, flags)?;
+                let mut file = root.file(&staged, flags)?;
                 io::copy(&mut original, &mut file)?;
                 // Build tools and caches compare the times of files.
                 file.set_modified(original.metadata()?.modified()?)?;
                 file
             }
         };
-        hand_over(&file, owner, mode)?;
+        attributes(owner, mode).apply(&file)?;
         if self.staged.len() <= FEW_FILES { file.sync_all() } else { Ok(()) }
     }
 
@@ -157,70 +140,51 @@ impl Root {
             return Ok(());
         }
         let are_many = staged.len() > FEW_FILES;
+        let staging = open_folder(self.files.root().top(), STAGED.as_ref())?;
         if are_many {
-            system::files::sync_file_system(&self.folder)?;
+            system::files::sync_file_system(&staging)?;
         }
 
-        let staging = open(&self.folder, STAGED, OFlags::DIRECTORY)?;
         for (number, (path, owner)) in staged.iter().enumerate() {
-            let (folder, name) = self.parent(path, Some(*owner))?;
-            renameat(&staging, number.to_string(), &folder, name)?;
+            let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+            renameat(&staging, number.to_string(), self.create_folder(parent, *owner)?, name)?;
         }
-        unlinkat(&self.folder, STAGED, AtFlags::REMOVEDIR)?;
+        self.clear_staged()?;
 
+        let root = self.files.root();
         if are_many {
-            return system::files::sync_file_system(&self.folder);
+            return system::files::sync_file_system(root.top());
         }
         // Any folder on the way to a file may be new.
-        let changed: BTreeSet<_> = staged.iter().flat_map(|(path, _)| Path::new(path).ancestors()).collect();
-        for path in changed {
-            let path = path.to_string_lossy();
-            let (folder, _) = self.parent(&path, None)?;
-            folder.sync_all()?;
-        }
-        Ok(())
+        let changed: BTreeSet<_> = staged.iter().flat_map(|(path, _)| Path::new(path).ancestors().skip(1)).collect();
+        changed.into_iter().try_for_each(|path| root.folder(path)?.sync_all())
     }
 
-    pub(super) fn create_folder(&self, path: &str, owner: Owner) -> io::Result<()> {
-        self.parent(&format!("{path}/"), Some(owner)).map(drop)
+    /// Opens a folder. Those that are missing are created for an owner.
+    pub(super) fn create_folder(&mut self, path: &str, owner: Owner) -> io::Result<&File> {
+        self.files.root().folder_with(path.as_ref(), &mut |parent, name| {
+            let is_new = mkdirat(parent, name, Mode::RWXU).is_ok();
+            let folder = open_folder(parent, name)?;
+            if is_new {
+                attributes(owner, FOLDER_MODE).apply(&folder)?;
+            }
+            Ok(folder)
+        })
     }
 
     /// Removes a file, with the folders that this leaves empty.
-    pub(super) fn remove(&self, mut path: &str) -> io::Result<()> {
-        let (folder, name) = self.parent(path, None)?;
-        unlinkat(&folder, name, AtFlags::empty())?;
-        while let Some((outer, _)) = path.rsplit_once('/') {
-            let (folder, name) = self.parent(outer, None)?;
+    pub(super) fn remove(&mut self, path: &str) -> io::Result<()> {
+        let root = self.files.root();
+        let (folder, name) = root.locate(path.as_ref())?;
+        unlinkat(folder, name, AtFlags::empty())?;
+        for outer in Path::new(path).ancestors().skip(1).filter(|outer| !outer.is_empty()) {
+            let (folder, name) = root.locate(outer)?;
             let _ = unlinkat(folder, name, AtFlags::REMOVEDIR);
-            path = outer;
         }
         Ok(())
     }
-
-    /// Returns the folder and the name of a path. With an owner, it creates missing folders.
-    fn parent<'a>(&self, path: &'a str, owner: Option<Owner>) -> io::Result<(File, &'a str)> {
-        if path.split('/').any(|name| name == "..") {
-            return Err(Errno::INVAL.into());
-        }
-        let mut names = path.split('/');
-        let last = names.next_back().unwrap_or_default();
-        let mut folder = self.folder.try_clone()?;
-        for name in names {
-            let new_owner = owner.filter(|_| mkdirat(&folder, name, Mode::RWXU).is_ok());
-            folder = open(&folder, name, OFlags::DIRECTORY)?;
-            if let Some(owner) = new_owner {
-                hand_over(&folder, owner, FOLDER_MODE)?;
-            }
-        }
-        Ok((folder, last))
-    }
 }
 
-fn open(folder: &File, name: &str, flags: OFlags) -> io::Result<File> {
-    Ok(openat(folder, name, flags | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::RUSR)?.into())
-}
-
-fn hand_over(file: &File, Owner(user, group): Owner, mode: u32) -> io::Result<()> {
-    fchown(file, Some(user), Some(group))?;
-    file.set_permissions(Permissions::from_mode(mode & 0o777))
+const fn attributes(Owner(user, group): Owner, mode: u32) -> Attributes {
+    Attributes { mode: Some(mode & 0o777), modified: None, owner: Some((user, group)) }
 }

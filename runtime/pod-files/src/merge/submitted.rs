@@ -1,12 +1,12 @@
 //! The files that are merged into a volume: either bytes that came with the pod, or the contents of a folder from the library.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use kernel::Digest;
+use tree::{Kind, Listed, Source};
 
 use super::{Files, InlineFile, Record};
 
@@ -62,37 +62,26 @@ impl Submitted {
     /// Lists a folder that nobody changes meanwhile, without following its links.
     pub(super) fn of_folder(root: &Path) -> io::Result<Self> {
         let mut submitted = Self::default();
-        let mut open = vec![String::new()];
-        while let Some(folder) = open.pop() {
-            let entries = fs::read_dir(root.join(&folder))?.collect::<Result<Vec<_>, _>>()?;
-            if entries.is_empty() && !folder.is_empty() {
-                submitted.empty_folders.push(folder.clone());
-            }
-            for entry in entries {
-                let name = entry.file_name().into_string().map_err(|name| {
-                    io::Error::other(format!("the name {} is not valid UTF-8: rename it", name.display()))
-                })?;
-                let path = if folder.is_empty() { name } else { format!("{folder}/{name}") };
-                let kind = entry.file_type()?;
-                if kind.is_dir() {
-                    open.push(path);
-                } else if kind.is_symlink() {
-                    let target = fs::read_link(entry.path())?;
-                    let digest = digest_of_symlink(&target);
-                    submitted.files.push(SubmittedFile {
-                        path,
-                        content: Content::Symlink(target),
-                        digest,
-                        mode: SYMLINK_MODE,
-                    });
-                } else {
-                    let file = File::open(entry.path())?;
-                    // The library's own copy may be read-only.
-                    let mode = (file.metadata()?.mode() & 0o777) | 0o200;
-                    let digest = Digest::of_content(file)?;
-                    submitted.files.push(SubmittedFile { path, content: Content::File(entry.path()), digest, mode });
+        let mut walk = Source::open(root)?.walk(Path::new(""))?;
+        while let Some(Listed { entry, .. }) = walk.next().transpose()? {
+            let path = entry.path.to_str().map(str::to_owned).ok_or_else(|| {
+                io::Error::other(format!("the name {} is not valid UTF-8: rename it", entry.path.display()))
+            })?;
+            submitted.empty_folders.pop_if(|folder| entry.path.starts_with(folder));
+            let (content, digest, mode) = match entry.kind {
+                Kind::Folder => {
+                    submitted.empty_folders.extend((!path.is_empty()).then_some(path));
+                    continue;
                 }
-            }
+                Kind::Symlink(target) => (Content::Symlink(target.clone()), digest_of_symlink(&target), SYMLINK_MODE),
+                Kind::File | Kind::HardLink(_) | Kind::Special | Kind::Outside => {
+                    let digest = Digest::of_content(walk.source().read(&entry.path)?.0)?;
+                    // The library's own copy may be read-only.
+                    let mode = entry.attributes.mode.unwrap_or_default() & 0o777 | 0o200;
+                    (Content::File(root.join(entry.path)), digest, mode)
+                }
+            };
+            submitted.files.push(SubmittedFile { path, content, digest, mode });
         }
         submitted.files.sort_by(|one, other| one.path.cmp(&other.path));
         Ok(submitted)
