@@ -4,7 +4,7 @@ use std::{
     ffi::OsStr,
     fs::{File, Permissions},
     io,
-    os::unix::fs::{PermissionsExt as _, fchown},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown},
 };
 
 use rustix::{
@@ -39,6 +39,16 @@ impl Attributes {
         let seconds = entry.modified.filter(|time| *time > 0 || entry.kind == Kind::File);
         let modified = seconds.map(|seconds| entry.details.modified.unwrap_or((seconds, 0)));
         Self { mode: entry.mode, modified, owner: None }
+    }
+
+    pub fn read(file: &File) -> io::Result<Self> {
+        let found = file.metadata()?;
+        let modified = (found.mtime(), found.mtime_nsec() as u32);
+        Ok(Self {
+            mode: Some(found.mode() & 0o7777),
+            modified: Some(modified),
+            owner: Some((found.uid(), found.gid())),
+        })
     }
 
     /// Gives them to an open file or folder. It tries the permissions even if the time is refused.
@@ -84,7 +94,9 @@ impl Attributes {
 
 impl Extended {
     /// The most bytes in the names and values of one file: twice what ext4 can store.
-    pub const MAX_BYTES: usize = 8 << 10;
+    const MAX_BYTES: usize = 8 << 10;
+    /// The longest list that a message about a volume can have.
+    const MAX_VALUES: usize = 128;
 
     pub fn read(file: &File) -> Self {
         let mut names = [0; Self::MAX_BYTES];
@@ -117,7 +129,8 @@ impl Extended {
     pub fn is_valid(&self) -> bool {
         // The others would need privileges, or grant them.
         let is_allowed = |name: &str| name.starts_with("user.") || name.starts_with("system.posix_acl_");
-        self.values.iter().all(|(name, _)| is_allowed(name) && !name.contains(['\0', '\n', '=']))
+        self.values.len() <= Self::MAX_VALUES
+            && self.values.iter().all(|(name, _)| is_allowed(name) && !name.contains(['\0', '\n', '=']))
             && self.values.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() <= Self::MAX_BYTES
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::{Attributes, Extended, Kind};
+use crate::{Attributes, Kind};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
@@ -12,13 +12,12 @@ pub struct Entry {
     /// The length of a file, or of the file that a hard link names if that is known. Zero for anything else.
     pub size: u64,
     pub attributes: Attributes,
-    pub extended: Extended,
 }
 
 impl Entry {
     /// Returns an entry whose attributes are left to the system.
     pub fn new(path: impl Into<PathBuf>, kind: Kind) -> Self {
-        Self { path: path.into(), kind, size: 0, attributes: Attributes::default(), extended: Extended::default() }
+        Self { path: path.into(), kind, size: 0, attributes: Attributes::default() }
     }
 }
 

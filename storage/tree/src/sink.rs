@@ -21,7 +21,7 @@ use crate::{
     source::find,
 };
 
-/// The most levels of folders, except in volumes. `std` takes a file descriptor for each to remove them.
+/// The most levels of folders. `std` takes a file descriptor for each to remove them.
 pub const MAX_DEPTH: usize = 256;
 /// Lets the contents of a shared folder inherit its group.
 const SET_GROUP: u32 = 0o2000;
@@ -46,7 +46,6 @@ pub struct Sink {
 enum Policy {
     Readable,
     Exact,
-    Volume,
 }
 
 impl Sink {
@@ -58,11 +57,6 @@ impl Sink {
     /// Opens an existing folder, in which entries keep their permissions, except for the setuid, setgid and sticky bits.
     pub fn exact(folder: &Path) -> io::Result<Self> {
         Self::open(folder, Policy::Exact)
-    }
-
-    /// Opens an existing folder, in which entries also keep those bits, their owners and their extended attributes.
-    pub fn volume(folder: &Path) -> io::Result<Self> {
-        Self::open(folder, Policy::Volume)
     }
 
     fn open(folder: &Path, policy: Policy) -> io::Result<Self> {
@@ -160,9 +154,6 @@ impl Sink {
 
     /// Gives the attributes of an entry to its open file.
     pub fn set_attributes(&mut self, file: &File, entry: &Entry) -> io::Result<()> {
-        if self.policy == Policy::Volume {
-            entry.extended.apply(file)?;
-        }
         let applied = self.allowed(entry).apply(file);
         self.tolerate(applied)
     }
@@ -217,15 +208,12 @@ impl Sink {
         let mut attributes = self.allowed(entry);
         let policy = self.policy;
         let folder = self.enter(&entry.path)?;
-        if policy == Policy::Volume {
-            entry.extended.apply(folder)?;
-        }
         let present = folder.metadata()?.mode() & 0o7777;
         let inherited = if policy == Policy::Exact { present & SET_GROUP } else { 0 };
         attributes.mode = attributes.mode.map(|mode| mode | inherited);
         let meanwhile = attributes.mode.map(|mode| mode | 0o700).filter(|mode| *mode != present);
         let applied = Attributes { mode: meanwhile, ..Attributes::default() }.apply(folder);
-        attributes.mode = attributes.mode.filter(|mode| mode & 0o700 != 0o700 || policy == Policy::Volume);
+        attributes.mode = attributes.mode.filter(|mode| mode & 0o700 != 0o700);
         self.folders.insert(entry.path.clone(), attributes);
         self.tolerate(applied)
     }
@@ -276,7 +264,6 @@ impl Sink {
     /// Returns the attributes that the policy lets an entry have.
     fn allowed(&self, Entry { kind, attributes, .. }: &Entry) -> Attributes {
         let mode = match self.policy {
-            Policy::Volume => return *attributes,
             Policy::Exact => attributes.mode.map(|mode| mode & 0o777),
             Policy::Readable if *kind == Kind::Folder => Some(0o755),
             Policy::Readable => {
@@ -321,7 +308,7 @@ impl Sink {
     /// Opens a folder, and creates it if it is missing.
     fn enter(&mut self, path: &Path) -> io::Result<&File> {
         let Self { root, policy, new_folders, .. } = self;
-        if *policy != Policy::Volume && path.as_os_str().len() > MAX_DEPTH && path.components().count() > MAX_DEPTH {
+        if path.as_os_str().len() > MAX_DEPTH && path.components().count() > MAX_DEPTH {
             return Err(io::ErrorKind::InvalidFilename.into());
         }
         let mode = Mode::from_raw_mode(if *policy == Policy::Exact { 0o777 } else { 0o755 });

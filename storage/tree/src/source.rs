@@ -25,7 +25,7 @@ pub struct Source {
     root: Root,
 }
 
-/// An entry as it was found. It has its owner and all bits of its mode, but no extended attributes.
+/// An entry as it was found. It has its owner and all bits of its mode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listed {
     pub entry: Entry,

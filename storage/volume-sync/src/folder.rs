@@ -3,7 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `source.rs`, `sink.rs` | reads a volume that may be changing; writes one that nothing else uses |
-//! | `root.rs`, `walk.rs` | opens paths without following links; visits all of them |
+//! | `walk.rs` | the paths that belong to a volume, and their size |
 //! | `attributes.rs`, `contents.rs` | the owner, mode and time of a file; its data |
 //! | `cache.rs` | the digests of files that have not changed |
 //! | `renames.rs` | the files that only have a new name |
@@ -13,7 +13,6 @@ mod attributes;
 mod cache;
 mod contents;
 mod renames;
-mod root;
 mod sink;
 mod source;
 mod staging;

@@ -4,18 +4,17 @@ use std::{collections::BTreeMap, ffi::OsStr, os::unix::ffi::OsStrExt as _, path:
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
+use tree::Extended;
 
 use crate::{
     Error,
     blocks::{BLOCK, CHUNK, Digest, Digests, digest},
-    frames::{MAX_ITEMS, bounded},
+    frames::bounded,
 };
 
 /// The limits of Linux for a path, and for one name in it.
 const MAX_PATH: usize = 4095;
 const MAX_NAME: usize = 255;
-/// The most bytes in the extended attributes of a file: twice what ext4 can store.
-pub(crate) const MAX_EXTENDED: usize = 8 << 10;
 /// The size of the largest file in ext4.
 const MAX_SIZE: u64 = 16 << 40;
 /// The most chunks to remember: 128 GiB of files, in about 20 MiB of memory.
@@ -120,31 +119,27 @@ impl std::ops::Deref for RelativePath {
 }
 
 impl Attributes {
-    /// Adds an extended attribute, or notes that it can't be copied.
-    pub(crate) fn extend(&mut self, name: &[u8], value: Option<&[u8]>) {
-        // Each machine labels its own files.
-        if name == b"security.selinux" {
-            return;
-        }
-        if let (Ok(name), Some(value)) = (str::from_utf8(name), value) {
-            self.extended.push((name.to_owned(), ByteBuf::from(value)));
-            if self.is_valid() {
-                return self.extended.sort();
-            }
-            self.extended.pop();
-        }
-        self.is_partial = true;
+    pub(crate) fn new(plain: tree::Attributes, Extended { values, is_partial }: Extended) -> Self {
+        let (user, group) = plain.owner.unwrap_or_default();
+        let mode = plain.mode.unwrap_or_default();
+        let extended = values.into_iter().map(|(name, value)| (name, value.into())).collect();
+        Self { user, group, mode, modified: plain.modified.unwrap_or_default(), extended, is_partial }
+    }
+
+    pub(crate) const fn plain(&self) -> tree::Attributes {
+        tree::Attributes { mode: Some(self.mode), modified: Some(self.modified), owner: Some((self.user, self.group)) }
+    }
+
+    pub(crate) fn extended(&self) -> Extended {
+        let values = self.extended.iter().map(|(name, value)| (name.clone(), value.to_vec())).collect();
+        Extended { values, is_partial: self.is_partial }
     }
 
     fn is_valid(&self) -> bool {
-        // The others would need privileges, or grant them.
-        let is_allowed = |name: &str| name.starts_with("user.") || name.starts_with("system.posix_acl_");
         self.user.max(self.group) < u32::MAX
             && self.mode <= 0o7777
             && self.modified.1 < 1_000_000_000
-            && self.extended.len() <= MAX_ITEMS
-            && self.extended.iter().all(|(name, _)| is_allowed(name) && !name.contains(['\0', '\n', '=']))
-            && self.extended.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() <= MAX_EXTENDED
+            && self.extended().is_valid()
     }
 }
 

@@ -2,9 +2,8 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{File, Metadata},
+    fs::File,
     io,
-    os::unix::fs::MetadataExt as _,
 };
 
 use system::files::{Stamp, has_reliable_times};
@@ -26,14 +25,13 @@ impl Cache {
         Self { settled_before, flushed: BTreeSet::new(), chunks: BTreeMap::new() }
     }
 
-    pub(super) fn digests(&mut self, file: &File, metadata: &Metadata, start: u64, length: u64) -> io::Result<Digests> {
-        let stamp = Stamp::of(metadata);
+    pub(super) fn digests(&mut self, file: &File, stamp: Stamp, start: u64, length: u64) -> io::Result<Digests> {
         if let Some(known) = self.chunks.get(&(stamp, start)) {
             return Ok(known.clone());
         }
-        let is_cacheable = metadata.len() >= CHUNK
+        let is_cacheable = stamp.size >= CHUNK
             && self.chunks.len() < MAX_CHUNKS
-            && self.settled_before.is_some_and(|time| metadata.ctime() < time)
+            && self.settled_before.is_some_and(|time| stamp.changed.0 < time)
             && (self.flushed.contains(&stamp) || flush(file));
         let digests = contents::digests(file, start, length)?;
         if is_cacheable {

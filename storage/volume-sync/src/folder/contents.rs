@@ -2,11 +2,6 @@
 
 use std::{fs::File, io, os::unix::fs::FileExt as _};
 
-use rustix::{
-    fs::{SeekFrom, seek},
-    io::Errno,
-};
-
 use crate::blocks::{CHUNK, Digests, padded};
 
 /// Reads as much as the file has, and leaves the rest of the buffer as it is.
@@ -28,10 +23,9 @@ pub(super) fn digests(file: &File, start: u64, length: u64) -> io::Result<Digest
 
 /// Returns the start of the first chunk from `start` on that may have data, or else `end`.
 pub(super) fn skip_hole(file: &File, start: u64, end: u64) -> u64 {
-    match seek(file, SeekFrom::Data(start)) {
-        Ok(data) => (data / CHUNK * CHUNK).clamp(start, end),
-        Err(Errno::NXIO) => end,
-        Err(_) => start,
+    match tree::holes::next_data(file, start, end) {
+        data if data == end => end,
+        data => (data / CHUNK * CHUNK).max(start),
     }
 }
 

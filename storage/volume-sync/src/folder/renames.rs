@@ -5,11 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    attributes::modified,
-    root::Root,
-    walk::{Found, Walk, allocated, has_other_names},
-};
+use tree::{Kind, Source};
+
+use super::walk::{Walk, allocated};
 use crate::{
     Error,
     blocks::CHUNK,
@@ -26,7 +24,7 @@ pub(super) struct Renames(Option<LargeFiles>);
 
 impl Renames {
     /// Returns the path of a file that probably has the contents of a new one.
-    pub(super) fn earlier_name(&mut self, root: &Root, new: &Piece) -> Result<Option<RelativePath>, Error> {
+    pub(super) fn earlier_name(&mut self, root: &Source, new: &Piece) -> Result<Option<RelativePath>, Error> {
         let Some(span) = new.span().filter(|span| span.file_size >= CHUNK) else { return Ok(None) };
         let files = match &mut self.0 {
             Some(files) => files,
@@ -36,12 +34,15 @@ impl Renames {
     }
 }
 
-fn large_files(root: &Root) -> Result<LargeFiles, Error> {
+fn large_files(root: &Source) -> Result<LargeFiles, Error> {
     let mut files = LargeFiles::new();
-    let mut walk = Walk::new(root, RelativePath::default());
-    while let Some(Found { path, metadata, .. }) = walk.next()? {
-        if metadata.is_file() && allocated(&metadata) >= CHUNK && !has_other_names(&metadata) {
-            files.entry((metadata.len(), modified(&metadata))).and_modify(|path| *path = None).or_insert(Some(path));
+    let mut walk = Walk::new(root, RelativePath::default())?;
+    while let Some((path, found)) = walk.next()? {
+        if found.entry.kind == Kind::File && allocated(&found) >= CHUNK && !found.has_other_names {
+            files
+                .entry((found.entry.size, found.entry.attributes.modified.unwrap_or_default()))
+                .and_modify(|path| *path = None)
+                .or_insert(Some(path));
         }
     }
     Ok(files)

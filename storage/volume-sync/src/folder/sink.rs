@@ -2,21 +2,22 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, File, Metadata},
+    fs::File,
+    io,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
 };
 
 use durable::atomic;
-use rustix::fs::{AtFlags, Mode, OFlags, linkat, mkdirat, renameat, symlinkat, unlinkat};
+use rustix::fs::{AtFlags, Mode, OFlags, linkat, mkdirat, renameat, symlinkat};
+use tree::{Root, Source};
 
 use super::{
-    attributes::{self, keeping_time},
+    attributes::{self, keeping_time, remove_keeping_time},
     contents,
     renames::Renames,
-    root::Root,
     staging::{self, STAGING_FOLDER},
-    walk::{Found, Walk, allocated, has_other_names, inode, measure},
+    walk::{Walk, allocated, measure},
 };
 use crate::{
     Error, VolumeId,
@@ -49,9 +50,9 @@ pub(super) struct FolderSink {
 struct Pass {
     volume: VolumeId,
     folder: PathBuf,
-    root: Root,
+    files: Source,
     /// The volume itself, if the pass writes to its staging folder.
-    old_files: Option<Root>,
+    old_files: Option<Source>,
     outline: Outline,
     /// The inodes with several names that already hold an offered file.
     claimed: BTreeSet<(u64, u64)>,
@@ -124,12 +125,14 @@ impl FolderSink {
     /// Makes a change to one path, and accounts for its space. A failure ends the pass.
     fn change<T>(&mut self, piece: &Piece, change: impl FnOnce(&mut Pass) -> Result<T, Error>) -> Result<T, Error> {
         let mut pass = self.pass.take().ok_or(Error::Protocol)?;
-        let before = pass.root.metadata(&piece.path)?;
+        let before = pass.files.find(&piece.path)?;
         let result = change(&mut pass);
-        let growth = match (before, pass.root.metadata(&piece.path)?) {
+        let growth = match (before, pass.files.find(&piece.path)?) {
             (_, None) => 0,
-            (Some(old), Some(new)) if inode(&old) == inode(&new) => allocated(&new).saturating_sub(allocated(&old)),
-            (_, Some(new)) if has_other_names(&new) => LEAST_FILE,
+            (Some(old), Some(new)) if old.stamp.inode == new.stamp.inode => {
+                allocated(&new).saturating_sub(allocated(&old))
+            }
+            (_, Some(new)) if new.has_other_names => LEAST_FILE,
             (_, Some(new)) => allocated(&new),
         };
         if growth > 0 {
@@ -150,7 +153,7 @@ impl Sink for FolderSink {
             }
             let used = measure(root)?;
             self.used.insert(*id, used);
-            let limit = used.saturating_add(Root::new(root)?.free_bytes()?);
+            let limit = used.saturating_add(free_bytes(Root::open(root)?.top())?);
             if let Some((_, needed)) = volumes.iter().find(|(other, needed)| other == id && *needed > limit) {
                 return Err(Error::TooLarge { needed: *needed, limit });
             }
@@ -167,7 +170,7 @@ impl Sink for FolderSink {
             let root = self.root(*id)?;
             staging::create(root)?;
             let arrived = measure(&staging::new_files(root))?;
-            if *needed > arrived.saturating_add(Root::new(root)?.free_bytes()?) {
+            if *needed > arrived.saturating_add(free_bytes(Root::open(root)?.top())?) {
                 return Err(Error::DiskFull);
             }
             // The limit applies to the files that the volume will have in the end.
@@ -181,14 +184,14 @@ impl Sink for FolderSink {
         let mut folder = self.root(volume)?.to_owned();
         let mut old_files = None;
         if self.is_staged {
-            old_files = Some(Root::new(&folder)?);
+            old_files = Some(Source::open(&folder)?);
             folder = staging::new_files(&folder);
         }
         // Each failed pass may have added a little.
         self.check_use(self.limit.saturating_add(self.limit / 2))?;
         self.pass = Some(Pass {
             volume,
-            root: Root::new(&folder)?,
+            files: Source::open(&folder)?,
             folder,
             old_files,
             outline: Outline::default(),
@@ -213,7 +216,7 @@ impl Sink for FolderSink {
                 return Err(Error::Protocol);
             }
             pass.missing = pass.missing.checked_sub(blocks.mask.count().into()).ok_or(Error::Protocol)?;
-            let file = pass.root.open(&piece.path, OFlags::WRONLY)?;
+            let file = pass.files.root().file(&piece.path, OFlags::WRONLY)?;
             blocks.unpack(|offset, run| {
                 let length = run.len().min(span.length() as usize - offset);
                 Ok(file.write_all_at(&run[..length], span.start + offset as u64)?)
@@ -224,11 +227,11 @@ impl Sink for FolderSink {
     }
 
     fn end_pass(&mut self) -> Result<(), Error> {
-        let pass = self.pass.take().ok_or(Error::Protocol)?;
+        let mut pass = self.pass.take().ok_or(Error::Protocol)?;
         pass.outline.finish()?;
         pass.remove_unoffered()?;
         // After every pass, so that the last one has little to wait for.
-        system::files::sync_file_system(&pass.root.folder)?;
+        system::files::sync_file_system(pass.files.root().top())?;
         self.used.insert(pass.volume, measure(&pass.folder)?);
         self.prepared.insert(pass.volume, (pass.missing == 0).then_some(pass.after));
         Ok(())
@@ -279,7 +282,9 @@ impl Pass {
         }
         match &piece.kind {
             Kind::File(span) => return self.compare(piece, span),
-            Kind::Folder => attributes::apply(&self.root.open(&piece.path, OFlags::DIRECTORY)?, &piece.attributes)?,
+            Kind::Folder => {
+                attributes::apply(&self.files.root().file(&piece.path, OFlags::DIRECTORY)?, &piece.attributes)?
+            }
             Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special => {}
         }
         Ok(Mask::default())
@@ -288,36 +293,40 @@ impl Pass {
     /// Keeps the file or folder at the piece's path, or replaces whatever else is there.
     fn create(&mut self, piece: &Piece) -> Result<Origin, Error> {
         let Piece { path, attributes, kind } = piece;
-        let present = self.root.metadata(path)?;
+        let present = self.files.find(path)?;
         let is_kept = present.as_ref().is_some_and(|present| match kind {
-            Kind::Folder => present.is_dir(),
-            Kind::File(_) => present.is_file() && (!has_other_names(present) || self.claimed.insert(inode(present))),
+            Kind::Folder => present.entry.kind == tree::Kind::Folder,
+            Kind::File(_) => {
+                present.entry.kind == tree::Kind::File
+                    && (!present.has_other_names || self.claimed.insert(present.stamp.inode))
+            }
             Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special => false,
         });
         if is_kept {
             return Ok(Origin::Kept);
         }
-        if let Some(present) = present {
-            self.remove(path, &present)?;
+        if present.is_some() {
+            remove_keeping_time(&mut self.files, path)?;
         }
-        let (folder, name) = self.root.locate(path)?;
-        if let Some(earlier) = self.renames.earlier_name(&self.root, piece)?
+        let (folder, name) = self.files.root().locate(path)?;
+        let folder = folder.try_clone()?;
+        if let Some(earlier) = self.renames.earlier_name(&self.files, piece)?
             && self.outline.is_folder(&earlier).is_none()
-            && self.root.metadata(&earlier)?.is_some()
+            && self.files.find(&earlier)?.is_some_and(|found| found.entry.kind == tree::Kind::File)
         {
-            let (from, earlier) = self.root.locate(&earlier)?;
-            keeping_time(&folder, || keeping_time(&from, || Ok(renameat(&from, earlier, &folder, name)?)))?;
+            let (from, earlier) = self.files.root().locate(&earlier)?;
+            keeping_time(&folder, || keeping_time(from, || Ok(renameat(from, earlier, &folder, name)?)))?;
             return Ok(Origin::Renamed);
         }
         keeping_time(&folder, || match kind {
             Kind::Folder => Ok(mkdirat(&folder, name, Mode::RWXU)?),
-            Kind::File(_) => Ok(self.root.open(path, OFlags::CREATE | OFlags::EXCL).map(drop)?),
+            Kind::File(_) => self.files.root().file(path, OFlags::CREATE | OFlags::EXCL).map(drop),
             Kind::Symlink(target) => {
                 symlinkat(target.as_slice(), &folder, name)?;
-                attributes::apply_to_symlink(&folder, name, attributes)
+                attributes.plain().apply_to_symlink(&folder, name)
             }
             Kind::HardLink(target) => {
-                let (target_folder, target) = self.root.locate(target)?;
+                let (target_folder, target) = self.files.root().locate(target)?;
                 Ok(linkat(target_folder, target, &folder, name, AtFlags::empty())?)
             }
             Kind::Special => Ok(()),
@@ -326,7 +335,7 @@ impl Pass {
     }
 
     fn compare(&mut self, Piece { path, attributes, .. }: &Piece, span: &Span) -> Result<Mask, Error> {
-        let file = self.root.open(path, OFlags::RDWR)?;
+        let file = self.files.root().file(path, OFlags::RDWR)?;
         if file.metadata()?.len() != span.file_size {
             file.set_len(span.file_size)?;
         }
@@ -353,14 +362,14 @@ impl Pass {
     }
 
     /// Copies those of the missing blocks that the old file with this path has, so that they needn't travel. Returns the others.
-    fn reuse_old_blocks(&self, path: &Path, span: &Span, missing: Mask, file: &File) -> Result<Mask, Error> {
-        let Some(old_files) = &self.old_files else { return Ok(missing) };
-        if !old_files.metadata(path)?.is_some_and(|found| found.is_file()) {
+    fn reuse_old_blocks(&mut self, path: &Path, span: &Span, missing: Mask, file: &File) -> Result<Mask, Error> {
+        let Some(old_files) = &mut self.old_files else { return Ok(missing) };
+        if !old_files.find(path)?.is_some_and(|found| found.entry.kind == tree::Kind::File) {
             return Ok(missing);
         }
         let length = span.length() as usize;
         let mut chunk = padded(span.length());
-        contents::read(&old_files.open(path, OFlags::RDONLY)?, span.start, &mut chunk[..length])?;
+        contents::read(&old_files.read(path)?.0, span.start, &mut chunk[..length])?;
         let reusable = missing.without(span.digests.missing_in(&Digests::of(&chunk)));
         for offset in reusable.offsets() {
             file.write_all_at(&chunk[offset..length.min(offset + BLOCK)], span.start + offset as u64)?;
@@ -371,32 +380,27 @@ impl Pass {
     /// Removes the old files early if the blocks that are on their way would not fit beside them. Those that the source still has
     /// are then sent again.
     fn make_room(&mut self) -> Result<(), Error> {
-        if !self.is_cleared && self.root.free_bytes()? < self.missing * BLOCK as u64 + SPARE {
+        if !self.is_cleared && free_bytes(self.files.root().top())? < self.missing * BLOCK as u64 + SPARE {
             self.remove_unoffered()?;
             self.is_cleared = true;
         }
         Ok(())
     }
 
-    fn remove_unoffered(&self) -> Result<(), Error> {
-        let mut walk = Walk::new(&self.root, RelativePath::default());
-        while let Some(Found { path, metadata, .. }) = walk.next()? {
+    fn remove_unoffered(&mut self) -> Result<(), Error> {
+        let mut walk = Walk::new(&self.files, RelativePath::default())?;
+        while let Some((path, _)) = walk.next()? {
             if self.outline.is_folder(&path).is_none() {
-                self.remove(&path, &metadata).map_err(|error| error.at(&path))?;
+                walk.all.skip_contents();
+                remove_keeping_time(&mut self.files, &path).map_err(|error| error.at(&path))?;
             }
         }
         Ok(())
     }
+}
 
-    fn remove(&self, path: &Path, metadata: &Metadata) -> Result<(), Error> {
-        // This also shows that there is no link on the way.
-        let (folder, name) = self.root.locate(path)?;
-        keeping_time(&folder, || {
-            if metadata.is_dir() {
-                Ok(fs::remove_dir_all(self.folder.join(path))?)
-            } else {
-                Ok(unlinkat(&folder, name, AtFlags::empty())?)
-            }
-        })
-    }
+/// Returns the free space of a file system, including the part that only root may use; `u64::MAX` if it has no size.
+fn free_bytes(folder: &File) -> io::Result<u64> {
+    let found = rustix::fs::fstatvfs(folder)?;
+    Ok(if found.f_blocks == 0 { u64::MAX } else { found.f_bfree.saturating_mul(found.f_frsize) })
 }

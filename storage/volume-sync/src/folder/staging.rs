@@ -9,11 +9,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{
-    attributes::{self, keeping_time},
-    root::Root,
-};
-use crate::Error;
+use tree::{Extended, Kind, Root, Source};
+
+use super::attributes::{self, keeping_time, remove_keeping_time};
+use crate::{Error, piece::Attributes};
 
 /// The name of the folder.
 pub const STAGING_FOLDER: &str = ".tombolo-import";
@@ -25,32 +24,29 @@ pub(super) fn new_files(volume: &Path) -> PathBuf {
 
 /// Creates the folder for the new files, unless an earlier attempt has left it.
 pub(super) fn create(volume: &Path) -> Result<(), Error> {
-    let root = Root::new(volume)?;
-    if root.metadata(&new_files(Path::new("")))?.is_some_and(|found| found.is_dir()) {
+    let mut files = Source::open(volume)?;
+    if files.find(&new_files(Path::new("")))?.is_some_and(|found| found.entry.kind == Kind::Folder) {
         return Ok(());
     }
     discard(volume)?;
-    keeping_time(&root.folder, || Ok(DirBuilder::new().recursive(true).mode(0o700).create(new_files(volume))?))
+    Ok(keeping_time(files.root().top(), || DirBuilder::new().recursive(true).mode(0o700).create(new_files(volume)))?)
 }
 
 /// Exchanges the old files for the new ones. This only renames, so the volume has a mixture of both for just a moment.
 pub(super) fn swap(volume: &Path) -> Result<(), Error> {
-    let new = Root::new(&new_files(volume))?.folder;
-    let attributes = attributes::read(&new, &new.metadata()?);
+    let new = Root::open(&new_files(volume))?;
+    let attributes = Attributes::new(tree::Attributes::read(new.top())?, Extended::read(new.top()));
     let old = tempfile::tempdir_in(volume.join(STAGING_FOLDER))?.keep();
     move_entries(volume, &old)?;
     move_entries(&new_files(volume), volume)?;
-    let root = Root::new(volume)?.folder;
-    attributes::apply(&root, &attributes)?;
-    Ok(system::files::sync_file_system(&root)?)
+    let root = Root::open(volume)?;
+    attributes::apply(root.top(), &attributes)?;
+    Ok(system::files::sync_file_system(root.top())?)
 }
 
 /// Removes the folder with all of its files.
 pub(super) fn discard(volume: &Path) -> Result<(), Error> {
-    let root = Root::new(volume)?;
-    let Some(found) = root.metadata(STAGING_FOLDER.as_ref())? else { return Ok(()) };
-    let path = volume.join(STAGING_FOLDER);
-    keeping_time(&root.folder, || Ok(if found.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }?))
+    remove_keeping_time(&mut Source::open(volume)?, STAGING_FOLDER.as_ref())
 }
 
 fn move_entries(from: &Path, to: &Path) -> Result<(), Error> {

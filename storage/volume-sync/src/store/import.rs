@@ -315,18 +315,16 @@ fn shorten(entry: &mut Entry<'_>, parts: usize) -> Result<bool, Error> {
 
 fn attributes(entry: &Entry<'_>) -> Option<Attributes> {
     let details = &entry.details;
-    let mut attributes = Attributes {
-        user: details.user.try_into().ok()?,
-        group: details.group.try_into().ok()?,
-        mode: entry.mode? | details.special_bits,
-        modified: details.modified.unwrap_or((entry.modified.unwrap_or_default(), 0)),
-        extended: Vec::new(),
-        is_partial: details.is_partial,
+    let plain = tree::Attributes {
+        mode: Some(entry.mode? | details.special_bits),
+        modified: Some(details.modified.unwrap_or((entry.modified.unwrap_or_default(), 0))),
+        owner: Some((details.user.try_into().ok()?, details.group.try_into().ok()?)),
     };
+    let mut extended = tree::Extended { values: Vec::new(), is_partial: details.is_partial };
     for (name, value) in &details.extended {
-        attributes.extend(name, Some(value));
+        extended.add(name, Some(value));
     }
-    Some(attributes)
+    Some(Attributes::new(plain, extended))
 }
 
 fn refusal(path: &Path, problem: &str) -> Error {
