@@ -232,7 +232,7 @@ fn place_of(to: &Destinations, task: u32, has_failed: bool, member: &archive::En
 }
 
 /// Runs `write` on a thread that may block, and returns what it writes. Its failure is the stream's last item.
-pub(crate) fn stream(
+pub fn stream(
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> BoxStream<'static, io::Result<Vec<u8>>> {
     let (sender, mut pieces) = mpsc::channel(QUEUE);

@@ -71,7 +71,7 @@ pub use worker::values::{VALUES_FILE, Values};
 
 pub use self::{
     calls::LiveOutput,
-    download::Download,
+    download::{Download, stream as stream_written},
     hold::hold_worker,
     store::{Entry, Page},
     tail::Tail,

@@ -4,17 +4,19 @@ mod pack;
 mod stopped;
 mod unpack;
 
-use std::path::{Path, PathBuf};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 use anyhow::Context as _;
 use daemon_schema::{ApiError, Submitted, Volume, VolumeState};
-use futures::stream;
 use rear_proto::Code;
-use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio::task::spawn_blocking;
 
 use crate::{
     Client,
-    error::is_closed,
+    connection::blob_writer,
     routes::{Bytes, Get, Post, Route},
     text::{Cell as _, listed_paths},
     volumes::{export, remote::Patience},
@@ -93,15 +95,22 @@ pub async fn upload(client: &Client, files: Route<Post<Bytes>, Submitted>, from:
     let path = files.with_query("path", folder.to_string_lossy());
     let leave_out = leave_out(client);
     let listing = spawn_blocking(move || pack::list(&source, &name, leave_out)).await??;
-    let (pieces, mut packed) = mpsc::channel(1);
-    let packing = spawn_blocking(move || pack::pack(listing, pieces));
-    let sent = client.upload_pieces(path, stream::poll_fn(move |context| packed.poll_recv(context))).await;
-    let changed = match packing.await? {
-        // The daemon has closed the connection, and `sent` has the reason.
-        Err(error) if is_closed(&error) => return sent.map(drop),
-        packed => packed?,
-    };
-    sent?;
+    let sender = client.clone();
+    let changed = spawn_blocking(move || {
+        let mut packed = Ok(Vec::new());
+        let sent = blob_writer::send(&sender, path, |output| {
+            packed = pack::pack(listing, output);
+            Ok(())
+        });
+        match packed {
+            // The daemon has closed the connection, and `sent` has the reason.
+            Err(error) if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::ConnectionAborted) => {
+                sent.and(Err(error))
+            }
+            packed => packed.and_then(|changed| sent.map(|_| changed)),
+        }
+    });
+    let changed = changed.await??;
     // This isn't an error, because people often copy folders that have a growing log.
     if !changed.is_empty() {
         client.warn(&format!(

@@ -1,9 +1,6 @@
 //! `/v1/backups`: the copies of applications' volumes that this node keeps.
 
-use std::{
-    io::{self, BufWriter, Write},
-    sync::Arc,
-};
+use std::{io, sync::Arc};
 
 use agent::Command;
 use axum::body::Body;
@@ -12,14 +9,11 @@ use daemon_http::{
     problem::Problem,
 };
 use daemon_volumes::{Backups, Holes};
-use futures::stream;
 use kernel::IntentId;
 use orchestrator::{intent::split_name, messages::UserCommand};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::sync::mpsc;
 
-use super::inside::PIECE;
 use crate::{
     State,
     answer::Answer,
@@ -104,28 +98,13 @@ pub(crate) async fn archive(
 ) -> Result<Body, Problem> {
     let holes = if sparse { Holes::LeftOut } else { Holes::Zeros };
     let write = backups(&state)?.archive(&state.full_name(&name), number, &volume, holes)?;
-    let (sender, mut pieces) = mpsc::channel(1);
-    tokio::task::spawn_blocking(move || {
-        if let Err(error) = write(BufWriter::with_capacity(PIECE, Pieces(sender.clone()))) {
+    // A failure aborts the response, so that the client can't mistake it for a complete one.
+    Ok(Body::from_stream(daemon_jobs::stream_written(move |output| {
+        write(output).map_err(|error| {
             tracing::warn!(application = name, number, %error, "cannot send a backup");
-            // Aborts the response, so that the client can't mistake it for a complete one.
-            let _ = sender.blocking_send(Err(io::Error::other(error)));
-        }
-    });
-    Ok(Body::from_stream(stream::poll_fn(move |context| pieces.poll_recv(context))))
-}
-
-/// Writes the body of a response, from a thread that may block.
-struct Pieces(mpsc::Sender<io::Result<Vec<u8>>>);
-
-impl Write for Pieces {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(Ok(bytes.to_vec())).map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+            io::Error::other(error)
+        })
+    })))
 }
 
 /// Fails if only users' applications of this name have backups, and the caller hasn't named a user.

@@ -21,18 +21,18 @@ impl Backups {
     }
 
     /// Returns a blocking function that writes a volume of a backup as a tar archive.
-    pub fn archive<W: Write>(
+    pub fn archive(
         &self,
         application: &str,
         number: u64,
         volume: &str,
         holes: Holes,
-    ) -> Result<impl FnOnce(W) -> Result<(), Error> + use<W>, Refusal> {
+    ) -> Result<impl FnOnce(&mut dyn Write) -> Result<(), Error> + use<>, Refusal> {
         let (backup, store) = self.read(application, number)?;
         let missing = || not_found(format!("backup {number} of {application} has no volume '{volume}'"));
         let snapshot = backup.snapshot(*backup.volumes.get(volume).ok_or_else(missing)?);
         let id = VolumeId::of(volume);
-        Ok(move |output| store.write_tar(&snapshot, id, holes, output))
+        Ok(move |output: &mut dyn Write| store.write_tar(&snapshot, id, holes, output))
     }
 
     /// Copies the named volumes of a backup to their keys at a provider.

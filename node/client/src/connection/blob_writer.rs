@@ -23,8 +23,9 @@ pub(crate) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::
     Ok(Blob { digest, size: size as u64 })
 }
 
-/// Sends a request whose body is what `write` writes, and blocks until its response.
-pub(super) fn send<M: Method<Body = Bytes> + 'static, T: 'static>(
+/// Sends a request whose body is what `write` writes, and blocks until its response. Once that has come, writing fails with
+/// `ConnectionAborted`.
+pub(crate) fn send<M: Method<Body = Bytes> + 'static, T: 'static>(
     client: &Client,
     route: Route<M, T>,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
@@ -60,7 +61,11 @@ impl Write for Pieces {
                 () = self.ended.closed() => false,
             }
         });
-        if is_sent { Ok(bytes.len()) } else { Err(io::Error::other("the upload has ended")) }
+        if is_sent {
+            Ok(bytes.len())
+        } else {
+            Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the upload has ended"))
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {

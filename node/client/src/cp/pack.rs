@@ -1,35 +1,17 @@
 //! Packs a local file or folder for a container.
 
 use std::{
-    io::{self, BufWriter, Write},
+    io::{self, Write},
     path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
-use tokio::sync::mpsc;
 use tree::{Kind, Listed, Packer, Source};
 
 use crate::{
     packing::secrets::{self, NEVER_UPLOADED},
     stamps::{Stamps, Symlinks},
 };
-
-/// Bytes that are sent at once.
-const PIECE: usize = 256 << 10;
-
-/// Sends the written bytes.
-struct Pieces(mpsc::Sender<Vec<u8>>);
-
-impl Write for Pieces {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(bytes.to_vec()).or(Err(io::ErrorKind::BrokenPipe))?;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 /// The entries to send, each with its name in the archive.
 pub(super) struct Listing {
@@ -66,9 +48,8 @@ pub(super) fn list(path: &Path, name: &Path, leave_out: impl Fn(&Path, &str)) ->
 }
 
 /// Sends the archive. Returns the files that have been changed or removed since they were listed.
-pub(super) fn pack(listing: Listing, to: mpsc::Sender<Vec<u8>>) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn pack(listing: Listing, mut output: &mut dyn Write) -> anyhow::Result<Vec<PathBuf>> {
     let Listing { mut source, folder, entries, stamps } = listing;
-    let mut output = BufWriter::with_capacity(PIECE, Pieces(to));
     // A provider accepts no hard links, because its engine would create them as root.
     let mut packer = Packer::new(false);
     for (listed, name) in entries {
@@ -93,8 +74,21 @@ mod tests {
 
     use super::*;
 
-    /// More than the packer can read ahead.
-    const SIZE: u64 = 8 * PIECE as u64;
+    const SIZE: u64 = 1 << 20;
+
+    /// Collects an archive, and gives a file another size once its header has arrived.
+    struct Resizing(File, u64, Vec<u8>);
+
+    impl Write for Resizing {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.set_len(self.1)?;
+            self.2.write(bytes)
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
 
     fn listed(path: &Path) -> Listing {
         list(path, Path::new("data"), |_, _| {}).unwrap()
@@ -103,14 +97,9 @@ mod tests {
     /// Packs a file, and resizes it once its first bytes have arrived. Returns the archive and the outcome.
     fn pack_resizing(path: &Path, size: u64) -> (Vec<u8>, anyhow::Result<Vec<PathBuf>>) {
         fs::write(path, vec![7; SIZE as usize]).unwrap();
-        let (to, mut pieces) = mpsc::channel(1);
-        std::thread::scope(|scope| {
-            let packing = scope.spawn(|| pack(listed(path), to));
-            let mut archive = pieces.blocking_recv().unwrap();
-            File::options().write(true).open(path).unwrap().set_len(size).unwrap();
-            archive.extend(std::iter::from_fn(|| pieces.blocking_recv()).flatten());
-            (archive, packing.join().unwrap())
-        })
+        let mut to = Resizing(File::options().write(true).open(path).unwrap(), size, Vec::new());
+        let outcome = pack(listed(path), &mut to);
+        (to.2, outcome)
     }
 
     #[test]
@@ -142,11 +131,11 @@ mod tests {
         fs::rename(&log, log.with_extension("1")).unwrap();
         fs::write(&log, "").unwrap();
 
-        let (to, mut pieces) = mpsc::channel(1);
-        let mut changed = pack(listing, to).unwrap();
+        let mut bytes = Vec::new();
+        let mut changed = pack(listing, &mut bytes).unwrap();
         changed.sort();
         assert_eq!(changed, [journal, log]);
-        let mut archive = tar::Archive::new(io::Cursor::new(pieces.blocking_recv().unwrap()));
+        let mut archive = tar::Archive::new(bytes.as_slice());
         let mut names: Vec<_> =
             archive.entries().unwrap().map(|entry| entry.unwrap().path().unwrap().into_owned()).collect();
         names.sort();
@@ -155,8 +144,7 @@ mod tests {
 
     #[test]
     fn file_without_a_true_size_fails_the_copy() {
-        let (to, _pieces) = mpsc::channel(1);
-        let error = pack(listed(Path::new("/proc/version")), to).unwrap_err();
+        let error = pack(listed(Path::new("/proc/version")), &mut io::sink()).unwrap_err();
         assert!(format!("{error:#}").contains("don't match its size"), "{error:#}");
     }
 }

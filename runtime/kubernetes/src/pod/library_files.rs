@@ -17,8 +17,9 @@ use std::time::Duration;
 use driver::library::Folders;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kube::api::AttachParams;
-use tokio::io::{AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::mpsc;
+use pod_files::copies::Blocking;
+use tokio::io::{AsyncWrite, duplex};
+use tokio::runtime::Handle;
 use tokio::time::sleep;
 use tree::{Kind, Packer, Sink, Source};
 
@@ -90,29 +91,12 @@ async fn send(cluster: &Cluster, (namespace, name): &Key, folders: &Folders) -> 
 
 /// Writes the files of all folders, each below the name of its volume.
 async fn write_all(to: &mut (impl AsyncWrite + Unpin), folders: &Folders) -> io::Result<()> {
-    let (sender, mut blocks) = mpsc::channel(16);
+    let (written, blocks) = duplex(BLOCK);
+    let output = BufWriter::with_capacity(BLOCK, Blocking(written, Handle::current()));
     let folders = folders.clone();
-    let reading =
-        tokio::task::spawn_blocking(move || write_archive(BufWriter::with_capacity(BLOCK, Blocks(sender)), &folders));
-    while let Some(block) = blocks.recv().await {
-        to.write_all(&block).await?;
-    }
-    reading.await??;
-    to.flush().await
-}
-
-/// Passes bytes from a blocking thread to a task.
-struct Blocks(mpsc::Sender<Vec<u8>>);
-
-impl Write for Blocks {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(bytes.to_vec()).map_err(|_| io::ErrorKind::BrokenPipe)?;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    let reading = tokio::task::spawn_blocking(move || write_archive(output, &folders));
+    tokio::io::copy_buf(&mut tokio::io::BufReader::with_capacity(BLOCK, blocks), to).await?;
+    reading.await?
 }
 
 /// Links are sent as links. A borrower has chosen their targets, so this node must never follow them.
