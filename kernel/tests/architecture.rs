@@ -253,6 +253,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "ledger",
             "blob-store",
             "archive",
+            "tree",
             "volume-sync",
             "transport",
         ],

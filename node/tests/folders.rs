@@ -3,7 +3,7 @@
 
 use std::{
     fs,
-    os::unix::fs::{MetadataExt as _, symlink},
+    os::unix::fs::{FileExt as _, MetadataExt as _, symlink},
     path::{Path, PathBuf},
     time::{Duration, UNIX_EPOCH},
 };
@@ -11,7 +11,10 @@ use std::{
 use serde_json::Value;
 use tombolo::sandbox::{Node, Output, Sandbox};
 
-use crate::support::{BATCH, FAST, Pair, borders::TwoDomains, offer, refused, released, rows, text};
+use crate::{
+    metrics::traffic,
+    support::{BATCH, FAST, Pair, borders::TwoDomains, noise, offer, refused, released, rows, text},
+};
 
 /// Creates a folder with too many files for a plain revision. Each has its own name as its content, padded to a size.
 fn pictures(sandbox: &Sandbox, name: &str, bytes: usize) -> PathBuf {
@@ -131,12 +134,12 @@ async fn the_folder_that_was_used_longest_ago_gives_way() {
     let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
     let mut provider = pair.provider;
     provider.stop().await.unwrap();
-    // Each folder takes 12 MB: once in archives, and once unpacked.
+    // Each folder takes 12 MB.
     provider.configure("[library]\nsize = \"32Mi\"\n").unwrap();
     provider.start().await.unwrap();
     pair.borrower.wait_for_peer(&provider).await.unwrap();
 
-    let [first, second, third] = ["first", "second", "third"].map(|name| pictures(&pair.sandbox, name, 20_000));
+    let [first, second, third] = ["first", "second", "third"].map(|name| pictures(&pair.sandbox, name, 40_000));
     for folder in [&first, &second, &first, &third] {
         read(&pair.sandbox, &pair.borrower, folder, "cats/1").await;
         until_idle(&provider).await;
@@ -213,14 +216,72 @@ async fn mounts_that_no_engine_could_create_are_refused_at_once() {
     }
 }
 
-/// Creates a folder with one file of this size, which starts with the folder's name.
-fn large(sandbox: &Sandbox, name: &str, mebibytes: u64) -> String {
+/// Creates a folder with a file of this size, and a small one with the folder's name.
+fn large(sandbox: &Sandbox, name: &str, mebibytes: usize) -> String {
     let folder = sandbox.path().join(name);
     fs::create_dir(&folder).unwrap();
-    fs::write(folder.join("large"), name).unwrap();
-    fs::File::options().write(true).open(folder.join("large")).unwrap().set_len(mebibytes << 20).unwrap();
+    fs::write(folder.join("large"), noise(name, mebibytes << 20)).unwrap();
     fs::write(folder.join("small"), format!("{name}\n")).unwrap();
     folder.display().to_string()
+}
+
+/// Returns the files of the only folder that a provider keeps.
+async fn kept_files(provider: &Node) -> PathBuf {
+    let kept = provider.get("/v1/library/folders").await.unwrap();
+    provider.dir().join("library/files").join(text(&rows(&kept)[0], "digest"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_small_change_moves_few_bytes_and_leaves_the_other_files_alone_even_after_a_restart() {
+    let mut pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = PathBuf::from(large(&pair.sandbox, "genome", 8));
+    fs::hard_link(folder.join("small"), folder.join("twin")).unwrap();
+    fs::create_dir(folder.join("empty")).unwrap();
+    fs::File::open(folder.join("empty")).unwrap().set_modified(UNIX_EPOCH + Duration::from_secs(1000)).unwrap();
+    read(&pair.sandbox, &pair.borrower, &folder, "twin").await;
+    let first = kept_files(&pair.provider).await;
+    let inode = fs::metadata(first.join("small")).unwrap().ino();
+
+    for restarts in [false, true] {
+        until_idle(&pair.provider).await;
+        if restarts {
+            pair.provider.stop().await.unwrap();
+            pair.provider.start().await.unwrap();
+            pair.borrower.wait_for_peer(&pair.provider).await.unwrap();
+        }
+        let file = fs::File::options().write(true).open(folder.join("large")).unwrap();
+        file.write_all_at(format!("{restarts}").as_bytes(), 5 << 20).unwrap();
+        let stored = library_bytes(&pair.borrower);
+        let sent = traffic(&pair.borrower).await;
+        read(&pair.sandbox, &pair.borrower, &folder, "twin").await;
+        assert!(library_bytes(&pair.borrower) - stored < 200_000);
+        assert!(traffic(&pair.borrower).await - sent < 1e6);
+
+        let files = kept_files(&pair.provider).await;
+        assert!(fs::read(files.join("large")).unwrap() == fs::read(folder.join("large")).unwrap());
+        assert_eq!(["small", "twin"].map(|name| fs::metadata(files.join(name)).unwrap().ino()), [inode; 2]);
+        assert_eq!(fs::metadata(files.join("empty")).unwrap().mtime(), 1000);
+        assert!(!first.exists());
+    }
+
+    let before = kept_files(&pair.provider).await;
+    read(&pair.sandbox, &pair.borrower, &folder, "twin").await;
+    assert_eq!(kept_files(&pair.provider).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_lost_a_pack_gets_the_whole_folder_again() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    let folder = large(&pair.sandbox, "genome", 2);
+    read(&pair.sandbox, &pair.borrower, &folder, "small").await;
+    pair.provider.expect(&["library", "forget", "--all"]).await.unwrap();
+    for blob in fs::read_dir(pair.borrower.dir().join("library/blobs")).unwrap().flatten() {
+        if blob.metadata().unwrap().len() > 2 << 20 {
+            fs::remove_file(blob.path()).unwrap();
+        }
+    }
+    fs::write(Path::new(&folder).join("new"), "new\n").unwrap();
+    assert_eq!(read(&pair.sandbox, &pair.borrower, &folder, "small").await, "genome");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -235,11 +296,10 @@ async fn files_keep_their_times_and_a_large_one_is_stored_once() {
         }
         read(&pair.sandbox, &pair.borrower, &folder, "small").await;
         until_idle(&pair.provider).await;
-        let kept = pair.provider.get("/v1/library/folders").await.unwrap();
-        let tree = pair.provider.dir().join("library/files").join(text(&rows(&kept)[0], "digest"));
+        let tree = kept_files(&pair.provider).await;
         let [large, small] = ["large", "small"].map(|name| fs::metadata(tree.join(name)).unwrap());
         assert_eq!([large.modified().unwrap(), small.modified().unwrap()], [time; 2]);
-        assert_eq!(large.nlink(), 2);
+        assert!(library_bytes(&pair.provider) < 1 << 20);
         inodes.push(large.ino());
     }
     assert_eq!(inodes[0], inodes[1]);

@@ -20,7 +20,7 @@ fn folder(sandbox: &Sandbox, name: &str, bytes: usize) -> PathBuf {
     let folder = sandbox.path().join(name);
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("name"), format!("this is {name}\n")).unwrap();
-    fs::write(folder.join("filler"), Vec::from_iter(name.bytes().cycle().take(bytes))).unwrap();
+    fs::write(folder.join("filler"), support::noise(name, bytes)).unwrap();
     folder
 }
 

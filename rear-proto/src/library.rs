@@ -3,6 +3,7 @@
 //! An item has a name and revisions. A revision leads to an OCI manifest, and that to blobs; all are named by their SHA-256.
 
 use std::fmt;
+use std::ops::Range;
 use std::str::FromStr;
 
 use kernel::{Digest, DomainKey, FederationId, FlavourId, Key, NodeId, Time};
@@ -19,7 +20,7 @@ use crate::{
 pub const MAX_BLOBS: usize = 512;
 /// The most revisions in one answer.
 pub const MAX_CHANGES: usize = 256;
-/// The most bytes in one answer to [`LibraryRequest::Blob`].
+/// The most bytes in one answer to [`LibraryRequest::Blob`] or [`LibraryRequest::Tree`].
 pub const MAX_PIECE: u64 = 16 << 20;
 
 /// The name of an item, such as `heart` or `team/app`, in the form of the OCI Distribution API.
@@ -284,6 +285,28 @@ pub enum LibraryRequest {
     RegistryAccess,
     /// IMAGE_TAG: a provider asks for the tag of an image that its workload names by the digest of this manifest.
     ImageTag(Digest),
+    /// TREE: a provider asks for bytes of a local folder that its workload mounts. The answer is `Blob`, followed by them.
+    Tree {
+        /// The folder.
+        item: ItemName,
+        /// The manifest of its version.
+        manifest: Digest,
+        /// What the ranges refer to.
+        part: TreePart,
+        /// Together at most [`MAX_PIECE`] bytes.
+        ranges: Vec<Range<u64>>,
+    },
+}
+
+/// What a provider can read of a tree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TreePart {
+    /// The lengths and digests of the index's pages.
+    Outline,
+    /// Its entries.
+    Index,
+    /// The bytes of all its files, in the order of the index.
+    Content,
 }
 
 /// Returns the beginning of the text whose SHA-256 proves that a node has a blob; the bytes of the blob follow.

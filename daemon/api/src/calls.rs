@@ -312,6 +312,8 @@ fn library() -> Routes {
         .add(&CALLS.revision_parts, library::parts)
         .list(&CALLS.folders, library::folders::list)
         .add(&CALLS.store_folder, library::folders::store)
+        .add(&CALLS.tree_base, library::folders::tree_base)
+        .add(&CALLS.store_tree, library::folders::store_tree)
         .add(&CALLS.delete_folders, library::folders::delete)
         .add(&CALLS.fetch_revision, library::fetch)
         .add(&CALLS.release_revision, library::release)

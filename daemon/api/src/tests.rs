@@ -61,7 +61,7 @@ const OPERATE: &str = "
     POST   /v1/subscriptions /v1/subscriptions/{id}/run /v1/library/subscriptions /v1/library/subscriptions/{id}/run
     DELETE /v1/subscriptions/{id} /v1/library/subscriptions/{id}
     GET    /v1/library/blobs/{digest}
-    POST   /v1/library/uploads /v1/library/folders/delete
+    POST   /v1/library/uploads /v1/library/folders/delete /v1/library/trees /v1/library/trees/base
     PUT    /v1/library/uploads/{digest}
     POST   /v1/library/images /v1/local-images /v1/library/parts /v1/library/room /v1/library/folders /v1/architectures
     POST   /v1/library/blobs /v1/library/check /v1/library/revisions /v1/library/files /v1/library/fetch";

@@ -30,7 +30,7 @@ const SLOW_PIECE: Span = Span::secs(8);
 /// Bytes that are written at once.
 const BLOCK: usize = 1 << 20;
 /// How long a partner may send nothing.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this silence, another stream asks for the rest of a piece: the partner may have restarted, which the old connection
 /// notices late.
 const STALL: Duration = Duration::from_secs(2);

@@ -12,6 +12,7 @@
 //! | `domain.rs` | uses the libraries of this domain's supernodes |
 //! | `follow.rs` | asks the partners of subscriptions |
 //! | `publish.rs` | stores files as a revision |
+//! | `trees.rs` | stores the local folders that workloads mount, and reads them for providers |
 //! | `resumable.rs` | receives uploads that continue after an interruption |
 //! | `import.rs` | stores an uploaded image as a revision |
 //! | `pin.rs` | finds the revisions that intents name |
@@ -49,6 +50,7 @@ mod serve;
 mod shares;
 mod tags;
 mod transfers;
+mod trees;
 mod users;
 mod workloads;
 
@@ -129,6 +131,7 @@ struct Inner {
     prover: proofs::Prover,
     tags: tags::Tags,
     transfers: transfers::Transfers,
+    open_trees: trees::OpenTrees,
     /// Blobs that a task copies because a workload or a client needs them.
     coming: Mutex<BTreeSet<Digest>>,
     /// The latest known changes of the libraries that subscriptions follow. Each supernode of a partner has one of its own.
@@ -163,6 +166,7 @@ impl Library {
             prover: proofs::Prover::default(),
             tags: tags::Tags::default(),
             transfers: transfers::Transfers::default(),
+            open_trees: trees::OpenTrees::default(),
             coming: Mutex::default(),
             positions: Mutex::default(),
             proven: Mutex::default(),

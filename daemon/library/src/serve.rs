@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, SeekFrom},
+    ops::Range,
     time::Duration,
 };
 
@@ -15,7 +16,7 @@ use kernel::{ContractId, Digest, FlavourId, IntentId, NodeId, RequestId, Time};
 use library::Folder;
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, JOB_INPUT, LibraryAnswer, LibraryRequest, MAX_PIECE},
+    library::{Blob, ItemName, JOB_INPUT, LibraryAnswer, LibraryRequest, MAX_PIECE, TreePart},
     local::Placement,
 };
 use tokio::{
@@ -97,6 +98,7 @@ impl Library {
                 let terms = self.note_sent(folder, offer).await;
                 return send(stream, &terms.map_or_else(|| Code::NotFound.into(), LibraryAnswer::Terms)).await;
             }
+            Decision::Tree { transfer, part, ranges } => return self.send_tree(transfer, part, ranges, stream).await,
             Decision::Blob { item, blob } => (item, blob, true, None),
             Decision::Needed { item, digest, manifests, is_own, offer } => {
                 let Some((manifest, size)) = self.needed_blob(&item, digest, manifests).await else {
@@ -152,6 +154,7 @@ impl Library {
             | LibraryRequest::Status
             | LibraryRequest::Terms { .. }
             | LibraryRequest::RegistryAccess
+            | LibraryRequest::Tree { .. }
             | LibraryRequest::ImageTag(_) => return Ok(()),
         };
         send(stream, &LibraryAnswer::Blob(length)).await?;
@@ -166,6 +169,29 @@ impl Library {
         timeout(IDLE_TIMEOUT * 10, copying).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
+    async fn send_tree(
+        &self,
+        transfer: TransferId,
+        part: TreePart,
+        ranges: Vec<Range<u64>>,
+        stream: &mut (impl AsyncWrite + Unpin),
+    ) -> io::Result<()> {
+        let (_, manifest) = transfer;
+        let bytes = match self.read_tree(manifest, part, ranges).await {
+            Ok(bytes) => bytes,
+            Err(refusal) => return send(stream, &LibraryAnswer::from(refusal)).await,
+        };
+        let writing = async {
+            send(stream, &LibraryAnswer::Blob(bytes.len() as u64)).await?;
+            for block in bytes.chunks(BLOCK) {
+                stream.write_all(block).await?;
+                self.count_sent((part == TreePart::Content).then_some(transfer), block.len() as u64);
+            }
+            stream.flush().await
+        };
+        timeout(IDLE_TIMEOUT * 10, writing).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
     fn count_sent(&self, transfer: Option<TransferId>, bytes: u64) {
         if let Some(transfer) = transfer {
             self.0.transfers.count(transfer, bytes, self.0.clock.read());
@@ -178,6 +204,10 @@ impl Library {
             let manifest = self.manifest_of(item, wanted).await.ok()?;
             if wanted == digest {
                 return Some((wanted, self.0.store.size(digest)?));
+            }
+            // The packs of a tree may have files of earlier versions.
+            if manifest.tree.is_some() {
+                continue;
             }
             if let Some(size) = manifest.blobs().get(&digest) {
                 return Some((wanted, *size));
@@ -286,6 +316,12 @@ enum Decision {
         replica: (IntentId, RequestId),
         missing: u64,
     },
+    /// The reader's workload mounts this tree.
+    Tree {
+        transfer: TransferId,
+        part: TreePart,
+        ranges: Vec<Range<u64>>,
+    },
     /// The reader may have this blob of an item.
     Blob {
         item: ItemName,
@@ -313,6 +349,7 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
         | LibraryRequest::Status
         | LibraryRequest::Terms { .. }
         | LibraryRequest::RegistryAccess
+        | LibraryRequest::Tree { .. }
         | LibraryRequest::ImageTag(_) => None,
     };
     let node = match (reader, blob) {
@@ -326,6 +363,11 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
                     Some(Decision::Grant { on: Placement::Remote(*contract), workload: workload.clone() })
                 }
                 LibraryRequest::ImageTag(manifest) => decide_tag(managers, *contract, workload, manifest),
+                LibraryRequest::Tree { ref item, manifest, part, ref ranges } => {
+                    let folder = Folder { item: item.clone(), manifest };
+                    let transfer = tree_transfer(managers, *contract, workload, &folder);
+                    transfer.map(|transfer| Decision::Tree { transfer, part, ranges: ranges.clone() })
+                }
                 _ => None,
             };
             return decision.unwrap_or_else(refused);
@@ -393,4 +435,13 @@ fn decide_terms(
     let request = borrower.request_at(Placement::Remote(contract), workload)?;
     let replica = (managers.orchestrator.intent_of(request)?, request);
     Some(Decision::Terms { folder, offer, replica, missing })
+}
+
+/// Returns `None` unless the provider's workload mounts this version of a local folder. The packs of a published manifest could be
+/// anybody's blobs.
+fn tree_transfer(managers: &Managers, contract: ContractId, workload: &str, folder: &Folder) -> Option<TransferId> {
+    folder.item.local_folder()?;
+    let deployment = managers.vfabric.borrower().deployment_at(Placement::Remote(contract), workload)?;
+    deployment.library_references().iter().find(|reference| Folder::of(reference).as_ref() == Some(folder))?;
+    Some((managers.contract.contract(&contract)?.flavour, folder.manifest))
 }

@@ -4,6 +4,7 @@
 //! so it must prove that it has those, too.
 
 mod mounting;
+mod trees;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -65,6 +66,7 @@ struct Parts {
     borrowers: Box<dyn Borrowers>,
     copies: Mutex<Copies>,
     holders: Mutex<Holders>,
+    trees: Mutex<trees::Trees>,
     limits: FileLimits,
     claims: tokio::sync::Mutex<Claims>,
     /// The folders that this node offers, by name.
@@ -134,6 +136,7 @@ impl WorkloadLibrary {
             borrowers,
             copies: Mutex::default(),
             holders: Mutex::default(),
+            trees: Mutex::default(),
             limits,
             claims,
             data_sets,
@@ -176,7 +179,10 @@ impl driver::library::Library for WorkloadLibrary {
             return parts.data_set(name);
         }
         let revision = parts.find(id, reference).await?;
-        let folder = parts.mount(&revision).await?;
+        let folder = match &revision.manifest.tree {
+            Some(layers) => parts.mount_tree(Instance::parse(id).ok_or(Code::Malformed)?, &revision, layers).await?,
+            None => parts.mount(&revision).await?,
+        };
         // The engine mounts it, and has another working directory.
         std::path::absolute(folder).map_err(|error| Refusal::new(Code::Storage, error.to_string()))
     }
@@ -210,14 +216,22 @@ impl driver::library::Library for WorkloadLibrary {
 
     fn progress(&self, id: &str, reference: &str) -> Option<(u64, u64)> {
         let parts = self.0.get()?;
+        let manifest = reference.parse::<Reference>().ok()?.manifest()?;
+        if let Some(progress) = parts.trees.lock().progress(manifest) {
+            return Some(progress);
+        }
         let key = (id.to_owned(), reference.to_owned());
-        let blobs = parts.copies.lock().get(&key)?.upgrade()?;
+        let blobs = parts.copies.lock().get(&key)?.upgrade().filter(|needed| !needed.blobs.is_empty())?;
         Some((parts.library.present(&blobs), blobs.size()))
     }
 }
 
-/// Leaves out the parts of a job's input that its borrower sends to single tasks.
-fn without_scattered(item: &ItemName, mut manifest: Manifest) -> Manifest {
+/// Leaves out the blobs that a provider never gets: those of a tree, and the parts of a job's input that go to single tasks.
+fn for_provider(item: &ItemName, mut manifest: Manifest) -> Manifest {
+    if manifest.tree.is_some() {
+        manifest.config = None;
+        manifest.layers.clear();
+    }
     if item.as_ref() == JOB_INPUT {
         manifest
             .layers
@@ -333,10 +347,10 @@ impl Parts {
         digest: Digest,
     ) -> Result<Manifest, Refusal> {
         let Some(borrower) = borrower else {
-            return Ok(without_scattered(item, self.library.manifest_of(item, digest).await?));
+            return Ok(for_provider(item, self.library.manifest_of(item, digest).await?));
         };
         let bytes = fetch_manifest(borrower, item, digest).await?;
-        let manifest = without_scattered(item, parse(&bytes)?);
+        let manifest = for_provider(item, parse(&bytes)?);
         // Of an index, only one manifest follows.
         let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
         let needed = self.needed(Some(borrower), blobs.clone()).await?;

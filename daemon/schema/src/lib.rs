@@ -136,7 +136,7 @@ pub use library::{
     Architectures, CheckRevisionBody, DeleteFoldersBody, Fetched, FileAttributes, FolderBody, FolderParts,
     FoldersDeleted, FollowLibraryBody, ImportBody, KeptFolder, LibraryFile, LibraryLogin, LibraryRoom,
     LibrarySubscription, LocalImages, LocalImagesBody, PublishBody, Revision, RevisionBody, RoomBody, ShareItemBody,
-    StoredFolder, UploadBody, UploadProgress,
+    StoredFolder, TreeBase, TreeBaseBody, TreeBody, UploadBody, UploadProgress,
 };
 pub use loans::{
     BorrowBody, EndLoanBody, InvitationReply, Lent, Loan, LoanBody, LoanEnded, LoanLimit, LoanStatus, Reconnection,

@@ -141,7 +141,40 @@ pub struct FolderBody {
     pub parts: FolderParts,
 }
 
-/// The response to `POST /v1/library/folders`.
+/// The body of `POST /v1/library/trees/base`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TreeBaseBody {
+    /// The folder's name.
+    pub name: String,
+}
+
+/// The response to `POST /v1/library/trees/base`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TreeBase {
+    /// The bytes with which each pack of this folder starts.
+    pub salt: Digest,
+    /// The version that the next one may refer to, if there is one.
+    pub manifest: Option<Digest>,
+    /// The file of the library with the index of that version.
+    pub index: Option<Digest>,
+}
+
+/// The body of `POST /v1/library/trees`. The formats of its files are internal, so other programs use `POST /v1/library/folders`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TreeBody {
+    /// The folder's name. A folder replaces the same user's earlier one with that name, here and at providers.
+    pub name: String,
+    /// The manifest of the version that it refers to.
+    pub base: Option<Digest>,
+    /// The uploaded file with its differences from that version. Left out if there are none.
+    pub changes: Option<Digest>,
+    /// The uploaded files with its new content.
+    pub packs: Vec<Digest>,
+}
+
+/// The response to `POST /v1/library/folders` and `POST /v1/library/trees`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StoredFolder {
     /// The reference with which a workload mounts it.

@@ -421,6 +421,10 @@ routes! {
     folders() -> Route<Get, Vec<KeptFolder>> = Read "/v1/library/folders";
     /// Creates a folder that workloads can mount, from uploaded files
     store_folder() -> Route<Post<FolderBody>, StoredFolder> = Operate "/v1/library/folders";
+    /// The stored version of a folder, in the internal format of the command line
+    tree_base() -> Route<Post<TreeBaseBody>, TreeBase> = Operate "/v1/library/trees/base";
+    /// Creates a folder that workloads can mount, from its differences to that version
+    store_tree() -> Route<Post<TreeBody>, StoredFolder> = Operate "/v1/library/trees";
     /// Deletes kept folders, here and at providers; a token without a user needs `admin`
     delete_folders() -> Route<Post<DeleteFoldersBody>, FoldersDeleted> = Operate "/v1/library/folders/delete";
     /// Copies a revision's missing files to this node for up to 20 s; repeat the call until `presentBytes` equals `bytes`

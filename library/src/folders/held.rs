@@ -54,6 +54,11 @@ impl Folders {
         senders.find_map(|user| Some(format!("{}@{user}", self.name_for(user, &folder.item)?)))
     }
 
+    /// Returns the secret that makes the stored form of a local folder differ from that of any other.
+    pub fn salt(&self, item: &ItemName) -> Digest {
+        Digest(self.held.signer.derive("salt of a folder", &[item.as_ref().as_bytes()]))
+    }
+
     /// Providers see the tag, and can't tell the user's name from it.
     fn tag(&self, user: UserName) -> String {
         let mut tag = Digest(self.held.signer.derive("folders of a user", &[user.as_str().as_bytes()])).to_string();

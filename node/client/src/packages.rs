@@ -7,8 +7,8 @@ use std::{
 };
 
 use anyhow::{Context as _, anyhow, bail};
-use daemon_schema::{Architectures, FolderParts, JobOrigin, RecordedPackages, SubmitBody};
-use orchestrator::intent::{GpuFilters, Intent, PACKAGES_FOLDER, Workload};
+use daemon_schema::{Architectures, JobOrigin, RecordedPackages, SubmitBody};
+use orchestrator::intent::{GpuFilters, Intent, PACKAGES_FOLDER, Workload, local_folder};
 use packages::{Error, Event, Installation, Installer, PROFILE, Record, SentFolder, Source, Target, Versions};
 use rear_proto::pod::{Mount, Value, Variable, Volume, VolumeSource};
 use tokio::task::block_in_place;
@@ -20,15 +20,16 @@ use crate::{
     packing::{
         self,
         decisions::with_decisions,
-        listing::{Purpose, Walk},
-        mount::{LocalMount, store_parts},
+        listing::{File, Purpose, Walk},
+        mount::LocalMount,
+        trees,
     },
     read, routes,
     text::Cell as _,
 };
 
-/// The file beside an installation that lists its blobs, once it has been uploaded.
-const PARTS: &str = "parts.json";
+/// The file beside an installation with the digest of its index, once it has been uploaded.
+const INDEX: &str = "index-digest";
 /// Login shells read this after their system's profile has replaced the `PATH`.
 const PROFILE_PLACE: &str = "/etc/profile.d/tombolo-packages.sh";
 
@@ -245,35 +246,35 @@ fn report_output(client: &Client, error: &Error) {
 /// Stores an installation in the library, and returns its reference.
 async fn store(client: &Client, installation: &Installation) -> anyhow::Result<String> {
     let folder = &installation.record.folder;
-    let mut built = FolderParts::default();
-    if let Some(own) = &installation.built {
-        let mut mount = list(own.path())?;
-        mount.listing.files.retain(|file| folder.join(&file.name).symlink_metadata().is_err());
-        built = mount.upload(client).await?;
-    }
-    let with_built = |mut parts: FolderParts| {
-        parts.files.extend(built.files.clone());
-        parts.archives.extend(built.archives.clone());
-        parts.attributes.extend(built.attributes.clone());
-        parts
-    };
-
-    // Listing the files would take longer than the rest of a short job. This fails if the node lacks one of the blobs.
-    let file = folder.with_file_name(PARTS);
-    if let Ok(parts) = serde_json::from_slice(&fs::read(&file).unwrap_or_default())
-        && let Ok(reference) = store_parts(client, folder, with_built(parts)).await
+    let name = local_folder::name(folder);
+    // Listing the files would take longer than the rest of a short job.
+    let note = folder.with_file_name(INDEX);
+    if installation.built.is_none()
+        && let Ok(index) = fs::read_to_string(&note).unwrap_or_default().parse()
+        && let Some(reference) = trees::reuse(client, &name, index).await?
     {
         return Ok(reference);
     }
-    let parts = list(folder)?.upload(client).await?;
-    fs::write(&file, serde_json::to_vec(&parts)?).with_context(|| format!("cannot write {}", file.display()))?;
-    store_parts(client, folder, with_built(parts)).await
+
+    let mut files = list(folder)?;
+    if let Some(built) = &installation.built {
+        files.extend(list(built.path())?);
+        // Where both have a name, that of the installation stays.
+        files.sort_by(|one, other| one.name.cmp(&other.name));
+        files.dedup_by(|next, first| next.name == first.name);
+    }
+    let stored = trees::store(client, &name, files, "packing the packages").await?;
+    if installation.built.is_none() {
+        fs::write(&note, stored.index.to_string()).with_context(|| format!("cannot write {}", note.display()))?;
+    }
+    Ok(stored.reference)
 }
 
-fn list(folder: &Path) -> anyhow::Result<LocalMount> {
-    with_decisions(&Silent, |undecided| {
+fn list(folder: &Path) -> anyhow::Result<Vec<File>> {
+    let mount = with_decisions(&Silent, |undecided| {
         LocalMount::list(folder, "the packages".to_owned(), Walk::new(Purpose::Packages, false, undecided))
-    })
+    });
+    Ok(mount?.listing.files)
 }
 
 /// Returns the architecture with the most capacity for an intent.

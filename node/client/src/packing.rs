@@ -1,7 +1,7 @@
 //! Stores local files in the library, for the input of a job, a mount or a published revision.
 //!
-//! The files are divided into *parts*, each of which is one blob. A changed file changes one part, and the node and its providers
-//! have the others from before.
+//! A mount becomes a *tree*, of which only the changed chunks travel. The other files are divided into *parts*, each of which is one
+//! blob. A changed file changes one part, and the node and its providers have the others from before.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -11,7 +11,8 @@
 //! | `parts.rs` | divides them |
 //! | `upload.rs`, `digest_cache.rs` | uploads the parts that the node lacks; recognises unchanged ones without reading them |
 //! | `file_digests.rs` | the digest of each file, for the record of a job |
-//! | `mount.rs` | stores a folder or a file that a workload mounts |
+//! | `room.rs` | checks that an upload fits |
+//! | `mount.rs`, `trees.rs` | lists a folder or a file that a workload mounts; stores it |
 
 pub mod decisions;
 mod digest_cache;
@@ -19,10 +20,12 @@ pub(crate) mod file_digests;
 pub mod listing;
 pub mod mount;
 pub(crate) mod parts;
+mod room;
 mod rules;
 mod search;
 pub mod secrets;
 mod tally;
+pub(crate) mod trees;
 pub(crate) mod upload;
 
 use std::path::PathBuf;

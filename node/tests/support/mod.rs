@@ -248,3 +248,11 @@ pub fn refused(output: &Output, code: i32, expected: &[&str]) {
         assert!(lines[0].contains(word), "'{word}' is missing: {output:?}");
     }
 }
+
+/// Returns bytes that depend on a seed, and neither repeat nor shrink in compression.
+pub(crate) fn noise(seed: &str, length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    let mut random = <rand::rngs::StdRng as rand::SeedableRng>::from_seed(kernel::Digest::of(seed.as_bytes()).0);
+    rand::Rng::fill_bytes(&mut random, &mut bytes);
+    bytes
+}

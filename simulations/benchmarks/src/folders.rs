@@ -1,14 +1,13 @@
 //! The whole time of jobs with new input, mounted folders and packages, beside copying the same files with rsync.
 
 use std::{
-    collections::BTreeMap,
-    ffi::OsString,
     fs::{self, File},
     io::{self, Read as _},
     path::{Path, PathBuf},
     time::Duration,
 };
 
+use anyhow::Context as _;
 use tokio::process::Command;
 use tombolo::sandbox::Node;
 
@@ -48,8 +47,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         .await?;
         rows.push(Row::beside("a job that mounts 100,000 new files of 4 kB, beside rsync", mount, copy, 1.0));
 
-        let sent = bytes_after_change(pair).await? as f64 / 1e6;
-        rows.push(Row::new("sent after one of these files has changed", sent, "MB", Aim::AtMost(20.0)));
+        let sent = bytes_after_change(pair).await? / 1e6;
+        rows.push(Row::new("sent after one of these files has changed", sent, "MB", Aim::AtMost(0.2)));
 
         let [unchanged, empty] = unchanged_mount(pair).await?;
         rows.push(Row::beside(
@@ -75,13 +74,13 @@ pub(crate) async fn measure_packages(program: &Path) -> anyhow::Result<Vec<Row>>
         let options = ["--rm", "--packages=requirements.txt"];
         job(pair, &folder, &options, NOTHING).await?;
 
-        let before = blobs(&pair.provider)?;
+        let before = sent_to_providers(&pair.borrower).await?;
         let [next, empty] = medians(async || {
             Ok([job(pair, &folder, &options, NOTHING).await?, job(pair, &folder, &["--rm"], NOTHING).await?])
         })
         .await?;
         let longer = next.as_secs_f64() - empty.as_secs_f64();
-        let sent = new_bytes(&pair.provider, &before)? as f64 / 1e6;
+        let sent = (sent_to_providers(&pair.borrower).await? - before) / 1e6;
         Ok(vec![
             Row::new(
                 "the next job with the same packages takes longer than an empty job by",
@@ -147,26 +146,19 @@ pub(crate) async fn small_files(pair: &Pair, count: usize) -> anyhow::Result<Pat
     Ok(folder)
 }
 
-/// Changes one file of the folder that the last job has mounted, and returns the bytes of the blobs that the next job sends.
-async fn bytes_after_change(pair: &Pair) -> anyhow::Result<u64> {
+/// Changes one file of the folder that the last job has mounted, and returns the bytes that the next job sends to its provider.
+async fn bytes_after_change(pair: &Pair) -> anyhow::Result<f64> {
     let folder = pair.sandbox.path().join("job");
-    let before = blobs(&pair.provider)?;
+    let before = sent_to_providers(&pair.borrower).await?;
     write_random(&folder.join("data/50/50000.jpg"), FILE_BYTES as u64)?;
     mounting_job(pair, &folder).await?;
-    Ok(new_bytes(&pair.provider, &before)?)
+    Ok(sent_to_providers(&pair.borrower).await? - before)
 }
 
-fn new_bytes(node: &Node, before: &BTreeMap<OsString, u64>) -> io::Result<u64> {
-    Ok(blobs(node)?.into_iter().filter(|(name, _)| !before.contains_key(name)).map(|(_, size)| size).sum())
-}
-
-fn blobs(node: &Node) -> io::Result<BTreeMap<OsString, u64>> {
-    let mut sizes = BTreeMap::new();
-    for entry in fs::read_dir(node.dir().join("library/blobs"))? {
-        let entry = entry?;
-        sizes.insert(entry.file_name(), entry.metadata()?.len());
-    }
-    Ok(sizes)
+async fn sent_to_providers(node: &Node) -> anyhow::Result<f64> {
+    let metrics = node.client().context("the node has stopped")?.text("/metrics").await?;
+    let name = "tombolo_router_bytes_total{direction=\"to_provider\"} ";
+    Ok(metrics.lines().find_map(|line| line.strip_prefix(name)).context("the node counts no bytes")?.parse()?)
 }
 
 /// Returns the times of a job whose provider has its mount already, and of an empty job.

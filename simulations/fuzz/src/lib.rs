@@ -10,6 +10,7 @@
 //! | `library.rs` | messages between libraries, and the manifests of images and files |
 //! | `archives.rs` | tar archives, with their seeds |
 //! | `volumes.rs` | requests to volumes, and imports into them |
+//! | `trees.rs` | the changes and indexes of mounted folders, and updates of their files |
 //! | `stored.rs` | ledgers |
 //! | `texts.rs` | selectors, quantities, prices, intents, manifests and compose files of users |
 //! | `seeds.rs` | valid inputs for the others |
@@ -20,6 +21,7 @@ mod messages;
 mod seeds;
 mod stored;
 mod texts;
+mod trees;
 mod volumes;
 
 /// A check of one or several parsers.
@@ -41,6 +43,8 @@ pub const CHECKS: &[Check] = &[
     Check { name: "archives", run: archives::entries, seeds: archives::seeds },
     Check { name: "volumes", run: volumes::requests, seeds: volumes::seeds },
     Check { name: "imports", run: volumes::imports, seeds: archives::seeds },
+    Check { name: "changes", run: trees::changes, seeds: trees::change_seeds },
+    Check { name: "updates", run: trees::updates, seeds: trees::update_seeds },
     Check { name: "tokens", run: messages::tokens, seeds: seeds::tokens },
     Check { name: "ledger", run: stored::ledger, seeds: seeds::ledger },
     Check { name: "selectors", run: texts::selectors, seeds: seeds::selectors },

@@ -8,7 +8,8 @@
 //! | `partial/*.tmp` | files and folders that are being written or removed |
 //! | `receipts/NAME` | nothing: it records that a sender's copy was finished |
 //! | `files/DIGEST/` | the files of a manifest |
-//! | `files/DIGEST.json` | for a packed folder, what that contains, so that a start needn't count its files |
+//! | `files/DIGEST.json` | for a packed folder or a tree, what that contains, so that a start needn't count its files |
+//! | `files/DIGEST.index` | the index of a tree whose folder is whole |
 
 use std::{
     fs::{self, File},
@@ -74,6 +75,10 @@ impl Folders {
 
     pub(crate) fn tree_note(&self, manifest: Digest) -> PathBuf {
         self.files.join(format!("{manifest}.json"))
+    }
+
+    pub(crate) fn tree_index(&self, manifest: Digest) -> PathBuf {
+        self.files.join(format!("{manifest}.index"))
     }
 
     /// Returns an unused name that the next start of the program removes.

@@ -18,6 +18,7 @@
 //! | removing unused blobs | `clean.rs`, `guests.rs` |
 //! | OCI manifests | `manifest.rs` |
 //! | folders of files for workloads | `tree.rs`, `unpacking.rs`, `linking.rs` |
+//! | the trees that users mount, and their folders | `packs.rs`, `version.rs` |
 
 mod arriving;
 mod check;
@@ -28,6 +29,7 @@ mod folders;
 mod guests;
 mod linking;
 pub mod manifest;
+mod packs;
 mod pieces;
 mod prefix;
 mod scan;
@@ -38,6 +40,7 @@ mod tree;
 mod unfinished;
 mod unpacking;
 mod upload;
+mod version;
 
 #[cfg(test)]
 mod tests;
@@ -48,7 +51,9 @@ pub use copy::Copy;
 pub use error::{DiskError, StoreError};
 pub use folders::BLOBS;
 pub use manifest::Blob;
+pub use packs::{NewTree, StoredTree};
 pub use pieces::Piece;
 pub use store::{Limits, Store};
 pub use unfinished::{ParseUploadIdError, UploadId};
 pub use unpacking::Unpacking;
+pub use version::{Base, Version};

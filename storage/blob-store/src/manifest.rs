@@ -5,6 +5,7 @@
 
 mod build;
 mod names;
+mod tree;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,6 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 pub use self::{
     build::{Built, Interfaces, for_component, for_files, for_folder},
     names::{FileName, InvalidName},
+    tree::TreeLayers,
 };
 
 /// The media type of image manifests, which artifacts use, too.
@@ -96,6 +98,8 @@ pub struct Manifest {
     pub annotations: BTreeMap<String, String>,
     /// The layers of a packed folder; empty for any other manifest.
     pub parts: Vec<Part>,
+    /// The layers of a tree; `None` for any other manifest.
+    pub tree: Option<TreeLayers>,
 }
 
 /// A part of a *packed folder*, which may have any number of files, links and folders.
@@ -242,10 +246,11 @@ impl Manifest {
             artifact_type,
             annotations: annotations.unwrap_or_default(),
             parts,
+            tree: None,
         };
         names::check(manifest.layers.iter().filter_map(|layer| layer.file.as_ref()))?;
         manifest.check_sizes()?;
-        Ok(manifest)
+        Ok(Self { tree: TreeLayers::of(&manifest).filter(|_| kind == Kind::Artifact), ..manifest })
     }
 
     /// Returns the files that are blobs of their own, for [`Store::tree`](crate::Store::tree). Archives are not among
@@ -261,8 +266,11 @@ impl Manifest {
     }
 
     /// Returns about the space that a packed folder takes besides its blobs: that of its archives once more, and that of equal
-    /// files with different attributes, which can't be links to one blob.
+    /// files with different attributes, which can't be links to one blob. For a tree, it is all its space.
     pub fn unpacked_size(&self) -> u64 {
+        if let Some(tree) = &self.tree {
+            return tree.space;
+        }
         let mut first_attributes = BTreeMap::new();
         let copied = self.parts.iter().filter(|part| match part {
             Part::File(_, blob, attributes) => {

@@ -80,6 +80,15 @@ pub(crate) struct Tree {
     /// The attributes of its single files, by which a start recognises their blobs as unchanged.
     #[serde(default)]
     pub(crate) attributes: BTreeSet<(Digest, Attributes)>,
+    /// An earlier version, and the bytes of the files that both link. These only count there.
+    #[serde(skip)]
+    pub(crate) shared: Option<(Digest, u64)>,
+}
+
+impl Tree {
+    pub(crate) fn shared_bytes(&self) -> u64 {
+        self.shared.map_or(0, |(_, bytes)| bytes)
+    }
 }
 
 impl KnownBlob {
@@ -130,6 +139,22 @@ impl State {
         } else {
             self.release(size);
         }
+    }
+
+    /// Forgets a folder, and returns it with the bytes that still count for it. Later versions take over the files that they share.
+    pub(crate) fn forget_tree(&mut self, manifest: Digest) -> Option<Tree> {
+        let mut gone = self.trees.remove(&manifest)?;
+        let own = gone.other_bytes;
+        for later in self.trees.values_mut() {
+            let Some((_, shared)) = later.shared.take_if(|(base, _)| *base == manifest) else { continue };
+            // Beyond its own bytes, they count for a still earlier version.
+            let moved = if gone.shared.is_some() { shared.min(own) } else { shared };
+            later.shared = gone.shared.map(|(earlier, _)| (earlier, shared - moved));
+            later.other_bytes += moved;
+            self.used += moved.saturating_sub(gone.other_bytes);
+            gone.other_bytes = gone.other_bytes.saturating_sub(moved);
+        }
+        Some(gone)
     }
 
     /// Returns the blobs that are linked in trees.

@@ -8,6 +8,7 @@ mod random;
 mod senders;
 mod unpacking;
 mod uploads;
+mod versions;
 
 use std::{collections::BTreeSet, fs, io::Read as _, path::PathBuf};
 

@@ -77,15 +77,16 @@ impl Store {
 
     /// Returns the bytes that the folder of a manifest takes besides its blobs; `None` if it has no folder.
     pub fn unpacked_size(&self, manifest: Digest) -> Option<u64> {
-        self.state.lock().trees.get(&manifest).map(|tree| tree.other_bytes)
+        self.state.lock().trees.get(&manifest).map(|tree| tree.other_bytes + tree.shared_bytes())
     }
 
     /// Removes the folder with the files of a manifest. A missing one is fine. Workloads must not use it any more.
     pub fn remove_tree(&self, manifest: Digest) -> Result<(), StoreError> {
         let path = self.folders.tree(manifest);
         let mut state = self.state.lock();
+        durable::atomic::remove(&self.folders.tree_index(manifest)).during("remove the files of a manifest", &path)?;
         let taken = self.folders.take_out(&path).during("remove the files of a manifest", &path)?;
-        if let Some(tree) = state.trees.remove(&manifest) {
+        if let Some(tree) = state.forget_tree(manifest) {
             state.release(tree.other_bytes);
             for digest in tree.blobs {
                 // The blob was in use until now.

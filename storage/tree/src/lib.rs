@@ -10,10 +10,15 @@
 //! | `attributes.rs` | owners, permissions, times and extended attributes |
 //! | `holes.rs` | the parts of a file without data |
 //! | `tar_writer.rs`, `tar_file.rs` | writes entries as tar; lists, filters and unpacks an archive on disk |
+//! | `index.rs` | the entries of a version, with the digests of their chunks |
+//! | `packs.rs` | stores a version as its differences from an earlier one |
+//! | `update.rs` | turns a folder into another version |
 
 mod attributes;
 mod entry;
 pub mod holes;
+mod index;
+mod packs;
 mod root;
 mod sink;
 mod source;
@@ -21,6 +26,7 @@ pub mod tar_file;
 mod tar_writer;
 #[cfg(test)]
 mod tests;
+mod update;
 
 pub use archive::Kind;
 pub use attributes::{Attributes, Extended};
@@ -30,3 +36,6 @@ pub use sink::{MAX_DEPTH, Sink};
 pub use source::{HardLinks, Listed, Source, Walk};
 pub use system::files::Stamp;
 pub use tar_writer::{LocalFile, Packer};
+pub use index::{ChunkDigest, Index, Outline};
+pub use packs::{Changes, Extent, Extents, PackWriter, Packed, Repacking, Salt};
+pub use update::{Batch, Update, link_files};

@@ -37,7 +37,7 @@ const ALWAYS: &str = "
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs /v1/local-images
     POST   /v1/library/folders /v1/library/folders/delete /v1/library/parts /v1/library/room /v1/architectures
     POST   /v1/library/blobs /v1/library/images /v1/library/files /v1/library/fetch /v1/discover /v1/sessions
-    POST   /v1/library/uploads
+    POST   /v1/library/uploads /v1/library/trees /v1/library/trees/base
     PUT    /v1/library/uploads/{digest}
     DELETE /v1/sessions";
 

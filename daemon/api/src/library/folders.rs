@@ -18,7 +18,7 @@ use crate::{
     lab::calling::{LIST_TIMEOUT, LabError, LabNode},
     schema::{
         DeleteFoldersBody, FolderBody, FolderParts, FoldersDeleted, KeptFolder, LibraryFile, LibraryRoom, RoomBody,
-        Scope, StoredFolder,
+        Scope, StoredFolder, TreeBase, TreeBaseBody, TreeBody,
     },
 };
 
@@ -49,6 +49,15 @@ pub(crate) async fn room(state: State, Json(body): Json<RoomBody>) -> Answer<Lib
 
 pub(crate) async fn store(state: State, Json(body): Json<FolderBody>) -> Answer<StoredFolder> {
     let reference = state.library()?.store_folder(state.user(), &body.name, contents(body.parts)).await?;
+    Ok(axum::Json(StoredFolder { reference: reference.to_string() }))
+}
+
+pub(crate) async fn tree_base(state: State, Json(body): Json<TreeBaseBody>) -> Answer<TreeBase> {
+    Ok(axum::Json(state.library()?.tree_base(state.user(), &body.name).await?))
+}
+
+pub(crate) async fn store_tree(state: State, Json(body): Json<TreeBody>) -> Answer<StoredFolder> {
+    let reference = state.library()?.store_tree(state.user(), body).await?;
     Ok(axum::Json(StoredFolder { reference: reference.to_string() }))
 }
 

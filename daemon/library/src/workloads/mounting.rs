@@ -30,7 +30,7 @@ const LARGE_INPUT: u64 = 16 << 20;
 /// Checks that workloads can mount a manifest.
 pub(crate) fn check_mountable(manifest: &Manifest) -> Result<(), Refusal> {
     let files = manifest.files().len();
-    if manifest.is_packed() || (files > 0 && files == manifest.layers.len()) {
+    if manifest.tree.is_some() || manifest.is_packed() || (files > 0 && files == manifest.layers.len()) {
         return Ok(());
     }
     let text = "the library item is empty, or has folders that another tool has packed as tar archives: publish the \

@@ -58,8 +58,8 @@ pub async fn store_mount(
     job: &mut Intent,
     salt: &str,
 ) -> anyhow::Result<(RecordedMount, Option<String>)> {
-    let (recorded, parts) = tokio::try_join!(of_mount(&Silent, mount, salt), mount.upload_for(client, job))?;
-    Ok((recorded, mount.finish(client, job, parts).await?))
+    let (recorded, reference) = tokio::try_join!(of_mount(&Silent, mount, salt), mount.upload_for(client, job))?;
+    Ok((recorded, mount.finish(job, &reference).await?))
 }
 
 /// Returns a path without the current folder at its start, so that it also holds in another copy of the project.

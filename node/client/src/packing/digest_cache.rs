@@ -43,6 +43,13 @@ pub(super) struct Entry {
     state: Option<Digest>,
 }
 
+/// Finds out which files can't change without getting another stamp.
+#[derive(Default)]
+pub(super) struct Settling {
+    /// The device of the last file, and whether its times are reliable.
+    device: Option<(u64, bool)>,
+}
+
 /// Returns the user's cache, after removing its old entries.
 pub(super) fn open() -> Option<PathBuf> {
     let folder = super::cache_folder()?.join("inputs");
@@ -131,25 +138,38 @@ impl Entry {
     }
 }
 
+impl Settling {
+    /// Returns whether any further change is certain to alter the stamp of a file. It syncs a large one to make sure.
+    pub(super) fn is_settled(&mut self, file: &File) -> bool {
+        let Some(Stamp { inode: (device, _), changed, .. }) = file.stamp else { return false };
+        if self.device.is_none_or(|(last, _)| last != device) {
+            let Ok(opened) = fs::File::open(&file.path) else { return false };
+            self.device = Some((device, system::files::has_reliable_times(&opened)));
+        }
+        if self.device != Some((device, true)) {
+            return false;
+        }
+        let age = age(changed);
+        if age >= WRITEBACK {
+            return true;
+        }
+        // Syncing a small file takes longer than reading it. Some old file systems only store whole seconds.
+        if file.size < LARGE || changed.1 == 0 {
+            return false;
+        }
+        std::thread::sleep(TICK.saturating_sub(age));
+        fs::File::open(&file.path).and_then(|opened| opened.sync_data()).is_ok()
+    }
+}
+
 /// Returns the state of some files, once any further change is certain to alter it.
 fn state(files: &[File]) -> Option<Digest> {
     let mut states = Vec::new();
-    let mut reliable_device = None;
+    let mut settling = Settling::default();
     for file in files {
         let Some(Stamp { inode: (device, inode), changed: (seconds, nanoseconds), .. }) = file.stamp else { continue };
-        if reliable_device != Some(device) && !system::files::has_reliable_times(&fs::File::open(&file.path).ok()?) {
+        if !settling.is_settled(file) {
             return None;
-        }
-        reliable_device = Some(device);
-
-        let age = age((seconds, nanoseconds));
-        if age < WRITEBACK {
-            // Syncing a small file takes longer than reading it. Some old file systems only store whole seconds.
-            if file.size < LARGE || nanoseconds == 0 {
-                return None;
-            }
-            std::thread::sleep(TICK.saturating_sub(age));
-            fs::File::open(&file.path).ok()?.sync_data().ok()?;
         }
         let state = [device.to_le_bytes(), inode.to_le_bytes(), seconds.to_le_bytes(), nanoseconds.to_le_bytes()];
         states.extend(state.as_flattened());

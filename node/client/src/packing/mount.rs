@@ -1,25 +1,18 @@
 //! Stores a folder or a file of this machine that a workload mounts.
 
-use std::{
-    borrow::Cow,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use compose::SINGLE_FILE;
-use daemon_schema::{FolderBody, FolderParts, StoredFolder};
 use orchestrator::intent::{Image, Intent, local_folder};
 use rear_proto::pod::{Mount, VolumeSource};
 use tokio::task::spawn_blocking;
 
 use super::{
     listing::{File, Listing, RULES, Source, Walk, stamps_of},
-    parts, upload,
+    trees,
 };
-use crate::{Client, read, routes, text::listed_paths};
-
-/// The most parts of a mount, which a manifest allows.
-const MAX_PARTS: usize = 2048;
+use crate::{Client, text::listed_paths};
 
 /// A mount whose files have been listed.
 pub struct LocalMount {
@@ -48,8 +41,8 @@ impl LocalMount {
 
     /// Returns the files, with an empty folder wherever a container mounts something over one that is left out. Fails if such a
     /// path doesn't exist at all, since no engine can create it in a read-only mount.
-    fn with_mount_points(&self, intent: &Intent) -> anyhow::Result<Cow<'_, [File]>> {
-        let mut files = Cow::from(&self.listing.files);
+    fn with_mount_points(&self, intent: &Intent) -> anyhow::Result<Vec<File>> {
+        let mut files = self.listing.files.clone();
         let own = VolumeSource::Library { reference: self.reference.clone() };
         for component in &intent.workloads {
             let Image::Pod(pod) = &component.workload.image else { continue };
@@ -64,7 +57,7 @@ impl LocalMount {
         Ok(files)
     }
 
-    fn add_mount_points(&self, outer: &Mount, all: &[Mount], files: &mut Cow<'_, [File]>) -> anyhow::Result<()> {
+    fn add_mount_points(&self, outer: &Mount, all: &[Mount], files: &mut Vec<File>) -> anyhow::Result<()> {
         let inner = all.iter().filter_map(|mount| Path::new(&mount.path).strip_prefix(&outer.path).ok());
         // The first name is enough: below another mount, the rest is that one's matter.
         for name in inner.filter_map(|path| path.iter().next()) {
@@ -74,7 +67,7 @@ impl LocalMount {
             let text = name.display();
             let remedy = match path.symlink_metadata() {
                 Ok(metadata) if metadata.is_dir() => {
-                    files.to_mut().insert(index, File::new(path, name.into(), &metadata));
+                    files.insert(index, File::new(path, name.into(), &metadata));
                     continue;
                 }
                 Ok(_) => format!("send yours by adding !/{text} to {RULES}, or choose another path"),
@@ -88,40 +81,24 @@ impl LocalMount {
         Ok(())
     }
 
-    pub async fn upload(&self, client: &Client) -> anyhow::Result<FolderParts> {
-        self.upload_files(client, &self.listing.files).await
-    }
-
-    async fn upload_files(&self, client: &Client, files: &[File]) -> anyhow::Result<FolderParts> {
-        let files = parts::join_hard_links(files);
-        let parts = parts::of_folder(&files, MAX_PARTS);
-        upload::upload_folder(client, &parts, &format!("packing {}", self.shown)).await
-    }
-
     /// Stores the files, and makes an intent refer to them. Returns a warning if they have changed meanwhile.
     pub async fn store_for(&self, client: &Client, intent: &mut Intent) -> anyhow::Result<Option<String>> {
-        let parts = self.upload_for(client, intent).await?;
-        self.finish(client, intent, parts).await
+        let reference = self.upload_for(client, intent).await?;
+        self.finish(intent, &reference).await
     }
 
-    pub(crate) async fn upload_for(&self, client: &Client, intent: &Intent) -> anyhow::Result<FolderParts> {
-        self.upload_files(client, &self.with_mount_points(intent)?).await
+    /// Stores the files, and returns their reference.
+    pub(crate) async fn upload_for(&self, client: &Client, intent: &Intent) -> anyhow::Result<String> {
+        let files = self.with_mount_points(intent)?;
+        let title = format!("packing {}", self.shown);
+        Ok(trees::store(client, &local_folder::name(&self.path), files, &title).await?.reference)
     }
 
     /// Does the rest of [`Self::store_for`], once nothing reads the files any more.
-    pub(crate) async fn finish(
-        &self,
-        client: &Client,
-        intent: &mut Intent,
-        parts: FolderParts,
-    ) -> anyhow::Result<Option<String>> {
+    pub(crate) async fn finish(&self, intent: &mut Intent, reference: &str) -> anyhow::Result<Option<String>> {
+        intent.replace_folder(&self.reference, reference);
         let stamps = stamps_of(&self.listing.files);
-        let changed = spawn_blocking(move || stamps.changed());
-
-        let reference = store_parts(client, &self.path, parts).await?;
-        intent.replace_folder(&self.reference, &reference);
-
-        let changed = changed.await?;
+        let changed = spawn_blocking(move || stamps.changed()).await?;
         if changed.is_empty() {
             return Ok(None);
         }
@@ -131,11 +108,4 @@ impl LocalMount {
             self.shown
         )))
     }
-}
-
-/// Makes uploaded parts the current version of the folder at a path, and returns its reference.
-pub(crate) async fn store_parts(client: &Client, path: &Path, parts: FolderParts) -> anyhow::Result<String> {
-    let body = FolderBody { name: local_folder::name(path), parts };
-    let StoredFolder { reference } = read(&client.post(routes::store_folder(), &body).await?)?;
-    Ok(reference)
 }

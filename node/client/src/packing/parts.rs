@@ -60,7 +60,7 @@ pub(crate) fn join_hard_links(files: &[File]) -> Cow<'_, [File]> {
     placed.into_iter().map(|(_, file)| file.clone()).collect()
 }
 
-/// Divides the files of a mount or a revision among up to `most` parts.
+/// Divides the files of a revision among up to `most` parts.
 pub(crate) fn of_folder(files: &[File], most: usize) -> Vec<Part<'_>> {
     let groups = divide(files, most);
     let runs = groups.iter().flat_map(|group| group.chunk_by(|one, next| !is_single(one) && !is_single(next)));

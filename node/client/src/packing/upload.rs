@@ -11,32 +11,30 @@ use std::{
     },
 };
 
-use anyhow::ensure;
-use daemon_schema::{FileAttributes, FolderParts, LibraryFile, LibraryRoom, RoomBody};
+use daemon_schema::{FileAttributes, FolderParts, LibraryFile};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::{Digest, Span};
 use rear_proto::library::Blob;
 use system::clock;
-use tokio::task::spawn_blocking;
+use tokio::{runtime::Handle, task::spawn_blocking};
 use worker::archive::Hashing;
 
 use super::{
     digest_cache::{self, Entry, Recall},
     listing::{File, bytes_of},
     parts::Part,
+    room::Shortage,
 };
 use crate::{
     Client,
     connection::resumable,
     error::Unresponsive,
     events::{Activity, Meter, Silent},
-    read, routes,
-    text::size,
-    wait,
+    routes,
 };
 
 /// The parts that are uploaded at once. The node hashes each one on a single core, and waits for the disk after each.
-const UPLOADS: usize = 4;
+pub(super) const UPLOADS: usize = 4;
 /// The same for the lab's node, where each part also waits for a few round trips.
 const UPLOADS_TO_LAB: usize = 16;
 /// A node removes the parts of an upload that has paused for an hour. No upload that is shorter than this can have lost any.
@@ -86,7 +84,7 @@ async fn upload_missing(client: &Client, parts: &[Part<'_>], name: &str) -> anyh
     Ok(uploaded.into_iter().map(|(_, digest)| digest).collect())
 }
 
-/// Uploads the parts of a mount or a revision.
+/// Uploads the parts of a revision.
 pub(crate) async fn upload_folder(client: &Client, parts: &[Part<'_>], name: &str) -> anyhow::Result<FolderParts> {
     let mut uploaded = FolderParts::default();
     for (part, digest) in parts.iter().zip(upload(client, parts, name).await?) {
@@ -105,28 +103,14 @@ pub(crate) async fn upload_folder(client: &Client, parts: &[Part<'_>], name: &st
 
 /// Fails if the node's library has no room for these parts. Waits if the workloads of borrowers take that room.
 pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow::Result<()> {
-    let ask = async |bytes, digests| -> anyhow::Result<LibraryRoom> {
-        read(&client.post(routes::library_room(), &RoomBody { bytes, digests }).await?)
-    };
-    let total = parts.iter().map(|part| part.size()).sum();
-    let room = ask(total, Vec::new()).await?;
-    if total <= room.available {
-        return Ok(());
-    }
-
-    let (library, raise) = match (room.is_share, client.is_for_lab) {
-        (true, true) => ("your share of your lab's library", "ask the operator to raise the node's library.size"),
-        (true, false) => ("your share of the library", "ask the operator to raise the node's library.size"),
-        (false, _) => ("your node's library", "raise the node's library.size"),
-    };
-    let forget = if room.is_share { "run `tombolo library forget --all`" } else { "remove revisions" };
+    let Some(shortage) = Shortage::of(client, parts.iter().map(|part| part.size()).sum()).await? else { return Ok(()) };
 
     // Some parts may be equal, or in the library already.
     let cache = digest_cache::open();
     let mut sizes = BTreeMap::new();
     let mut needed = 0;
     for part in parts {
-        if part.size() <= room.size {
+        if part.size() <= shortage.limit() {
             let owned = OwnedPart::new(*part, Arc::new(Silent));
             let entry = cache.as_ref().and_then(|cache| Entry::of(cache, *part));
             let digest = match entry.as_ref().map(Entry::recall) {
@@ -139,38 +123,37 @@ pub(crate) async fn wait_for_room(client: &Client, parts: &[Part<'_>]) -> anyhow
             }
         }
         needed += part.size();
-        ensure!(
-            needed <= room.size,
-            "the files need {}, but {library} can only hold {}: leave some out with .tomboloignore, or {raise} if its \
-             disk has the space",
-            size(total),
-            size(room.size)
-        );
+        shortage.check(needed)?;
     }
+    shortage.wait(needed, sizes.into_keys().collect()).await
+}
 
-    let mut is_announced = false;
-    wait::until_true(async || {
-        let room = ask(needed, sizes.keys().copied().collect()).await?;
-        if needed <= room.available {
-            return Ok(true);
-        }
-        let shortage = format!(
-            "the files need {}, but {library} only has room for {} of its {}",
-            size(needed),
-            size(room.available),
-            size(room.size)
-        );
-        ensure!(
-            needed <= room.later,
-            "{shortage}: delete the jobs or forget the folders that `tombolo library folders` shows, {forget}, or \
-             {raise}"
-        );
-        if !std::mem::replace(&mut is_announced, true) {
-            client.step(&format!("{shortage}: waiting for the workloads of its borrowers to end"));
-        }
-        Ok(false)
-    })
-    .await
+/// Uploads some bytes, and advances a bar by their number.
+pub(super) async fn upload_bytes(client: &Client, bytes: Vec<u8>, bar: Arc<dyn Meter>) -> anyhow::Result<Digest> {
+    let client = client.clone();
+    let sending = move || {
+        let progress = Progress { whole: bar, counted: Arc::default(), size: bytes.len() as u64 };
+        let write = |to: &mut dyn Write| {
+            let mut to = Counting { to, written: 0, progress: &progress };
+            bytes.chunks(256 << 10).try_for_each(|piece| to.write_all(piece))
+        };
+        let digest = if client.is_for_lab {
+            resumable::upload(&client, Blob { digest: Digest::of(&bytes), size: progress.size }, write)?.digest
+        } else {
+            match resumable::upload_once(&client, write) {
+                // The node may have them from an interrupted command, and no room for a second copy.
+                Err(error) if !error.is::<Unresponsive>() => {
+                    let digest = Digest::of(&bytes);
+                    let is_there = Handle::current().block_on(has(&client, digest)).unwrap_or_default();
+                    is_there.then_some(digest).ok_or(error)?
+                }
+                sent => sent?.digest,
+            }
+        };
+        progress.advance_to(u64::MAX);
+        Ok(digest)
+    };
+    spawn_blocking(sending).await?
 }
 
 /// Uploads the bytes that a blocking function writes.
@@ -237,7 +220,7 @@ async fn send(client: &Client, part: &OwnedPart) -> anyhow::Result<Digest> {
     upload_written(client, move |to| part.write(to)).await
 }
 
-fn explain_removal(error: anyhow::Error) -> anyhow::Error {
+pub(super) fn explain_removal(error: anyhow::Error) -> anyhow::Error {
     if error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::NotFound) {
         anyhow::anyhow!(
             "{error}; it was removed while the files were being packed: try again when no program is writing to them"

@@ -51,7 +51,7 @@ struct Manifest<'a> {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Descriptor<'a> {
+pub(super) struct Descriptor<'a> {
     media_type: &'a str,
     digest: String,
     size: u64,
@@ -128,7 +128,7 @@ pub fn for_component(
     build(None, COMPONENT_CONFIG, config, vec![Descriptor::new(COMPONENT, component)], annotations)
 }
 
-fn build(
+pub(super) fn build(
     artifact_type: Option<&str>,
     config_type: &str,
     config: Vec<u8>,
@@ -148,7 +148,7 @@ fn build(
 }
 
 impl<'a> Descriptor<'a> {
-    fn new(media_type: &'a str, Blob { digest, size }: Blob) -> Self {
+    pub(super) fn new(media_type: &'a str, Blob { digest, size }: Blob) -> Self {
         Self { media_type, digest: digest_text(digest), size, annotations: BTreeMap::new() }
     }
 }

@@ -1,0 +1,155 @@
+//! Stores the local folders that workloads mount as *trees*, and reads them for providers.
+//!
+//! A version only refers to the packs of the same user's folder with the same name. Providers never get a pack, which may still have
+//! files that the user has removed since.
+
+use std::{collections::VecDeque, ops::Range, sync::Arc};
+
+use agent::Managers;
+use blob_store::{NewTree, StoredTree, manifest::TreeLayers};
+use daemon_schema::{TreeBase, TreeBody};
+use kernel::Digest;
+use library::Folder;
+use parking_lot::Mutex;
+use rear_proto::{
+    Code, Refusal,
+    library::{ItemName, MAX_PIECE, Reference, Target, TreePart},
+    user::UserName,
+};
+
+use super::{Library, copy::parse, on_disk};
+
+/// Few trees are being sent at the same time.
+const MAX_OPEN: usize = 4;
+
+/// The trees that were read last, by their manifests.
+#[derive(Default)]
+pub(super) struct OpenTrees(Mutex<VecDeque<(Digest, Arc<StoredTree>)>>);
+
+impl Library {
+    /// Returns the version of a user's folder to which the next one may refer.
+    ///
+    /// # Errors
+    /// If the name is invalid.
+    pub async fn tree_base(&self, user: Option<UserName>, name: &str) -> Result<TreeBase, Refusal> {
+        let (item, salt) = self.tree_item(user, name).await?;
+        let query = move |managers: &Managers, _| {
+            let own = managers.library.folders().kept().filter(|kept| kept.borrower.is_none());
+            let used = managers.orchestrator.library_references().filter_map(|reference| Folder::of(&reference));
+            let mut known = own.map(|kept| kept.folder.clone()).chain(used);
+            known.find(|folder| folder.item == item).map(|folder| folder.manifest)
+        };
+        let manifest = self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?;
+        let layers = match manifest {
+            Some(manifest) => self.whole_tree(user, manifest).await.ok(),
+            None => None,
+        };
+        let index = layers.map(|layers| layers.index.digest);
+        Ok(TreeBase { salt, manifest: manifest.filter(|_| index.is_some()), index })
+    }
+
+    /// Stores a version of a local folder, and returns its reference. It stays until its space is needed.
+    ///
+    /// # Errors
+    /// `NotFound` if the base or an upload is gone.
+    pub async fn store_tree(&self, user: Option<UserName>, body: TreeBody) -> Result<Reference, Refusal> {
+        let TreeBody { name, base, changes, packs } = body;
+        let (item, salt) = self.tree_item(user, &name).await?;
+        let mut layers = None;
+        if let Some(base) = base {
+            let found = self.whole_tree(user, base).await?;
+            found.blobs().map(|blob| blob.digest).chain([base]).for_each(|digest| _ = self.touch(digest));
+            layers = Some(found);
+        }
+        let manifest = match (changes, base) {
+            (Some(changes), _) => self.add_tree(user, NewTree { base: layers, changes, packs, salt: salt.0 }).await?,
+            (None, Some(base)) => base,
+            (None, None) => return Err(Refusal::new(Code::Malformed, "a folder needs a base or changes")),
+        };
+        let reference = Reference { item: item.clone(), target: Target::Manifest(manifest) };
+        self.give_manifest(user, &reference).await?;
+        self.keep_folder(Folder { item, manifest }, None).await;
+
+        // What only the base or the upload needed may give way.
+        let mut spare = self.blobs_behind(base.into_iter().collect()).await?;
+        spare.extend(changes);
+        let needed = self.blobs_behind(vec![manifest]).await?;
+        self.0.store.note_replaced(spare.difference(&needed));
+        Ok(reference)
+    }
+
+    /// Returns some bytes of a tree.
+    pub(super) async fn read_tree(
+        &self,
+        manifest: Digest,
+        part: TreePart,
+        ranges: Vec<Range<u64>>,
+    ) -> Result<Vec<u8>, Refusal> {
+        if ranges.iter().map(|range| range.end.saturating_sub(range.start)).fold(0, u64::saturating_add) > MAX_PIECE {
+            return Err(Code::TooLarge.into());
+        }
+        let tree = self.open_tree(manifest).await?;
+        let store = self.0.store.clone();
+        on_disk(move || match part {
+            TreePart::Outline => store.read_ranges(tree.layers.outline, &ranges),
+            TreePart::Index => store.read_ranges(tree.layers.index, &ranges),
+            TreePart::Content => store.read_content(&tree, &ranges),
+        })
+        .await
+    }
+
+    async fn add_tree(&self, user: Option<UserName>, new: NewTree) -> Result<Digest, Refusal> {
+        self.check_access(user, new.packs.iter().copied().chain([new.changes]).collect()).await?;
+        // The new index is about as long as the old one and the changes together.
+        let index = new.base.as_ref().map_or(0, |base| base.index.size);
+        self.make_room_now(index + self.0.store.size(new.changes).unwrap_or(0)).await;
+        let store = self.0.store.clone();
+        let now = self.0.clock.read();
+        on_disk(move || store.add_tree(new, now)).await
+    }
+
+    async fn open_tree(&self, manifest: Digest) -> Result<Arc<StoredTree>, Refusal> {
+        if let Some((_, tree)) = self.0.open_trees.0.lock().iter().find(|(digest, _)| *digest == manifest) {
+            return Ok(Arc::clone(tree));
+        }
+        let layers = self.tree_layers(manifest).await?;
+        let store = self.0.store.clone();
+        let tree = Arc::new(on_disk(move || store.open_tree(layers)).await?);
+        let mut open = self.0.open_trees.0.lock();
+        open.retain(|(digest, _)| *digest != manifest);
+        open.push_front((manifest, Arc::clone(&tree)));
+        open.truncate(MAX_OPEN);
+        Ok(tree)
+    }
+
+    /// Returns the item and the salt of a user's folder.
+    async fn tree_item(&self, user: Option<UserName>, name: &str) -> Result<(ItemName, Digest), Refusal> {
+        let name = name.to_owned();
+        let query = move |managers: &Managers, _| {
+            let folders = managers.library.folders();
+            folders.item_for(user, &name).map(|item| (item.clone(), folders.salt(&item)))
+        };
+        self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?
+    }
+
+    /// Returns the layers of a user's tree, if they are all here and undamaged.
+    async fn whole_tree(&self, user: Option<UserName>, manifest: Digest) -> Result<TreeLayers, Refusal> {
+        self.check_manifest(user, manifest).await?;
+        let layers = self.tree_layers(manifest).await?;
+        let store = self.0.store.clone();
+        let checking = move || {
+            let is_whole =
+                layers.blobs().all(|blob| store.file(blob.digest).and(store.size(blob.digest)) == Some(blob.size));
+            Ok(is_whole.then_some(layers))
+        };
+        on_disk(checking).await?.ok_or_else(gone)
+    }
+
+    async fn tree_layers(&self, manifest: Digest) -> Result<TreeLayers, Refusal> {
+        parse(&self.manifest(manifest).await.ok_or_else(gone)?)?.tree.ok_or_else(gone)
+    }
+}
+
+fn gone() -> Refusal {
+    Refusal::new(Code::NotFound, "the library no longer has this version of the folder: submit the workload again")
+}
