@@ -20,7 +20,9 @@ fn folder(sandbox: &Sandbox, name: &str, bytes: usize) -> PathBuf {
     let folder = sandbox.path().join(name);
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join("name"), format!("this is {name}\n")).unwrap();
-    fs::write(folder.join("filler"), support::noise(name, bytes)).unwrap();
+    // It compresses well, but no chunk repeats.
+    let lines = (0..bytes.div_ceil(1024)).map(|number| format!("{:1024}", format!("{name} {number}")));
+    fs::write(folder.join("filler"), &lines.collect::<String>()[..bytes]).unwrap();
     folder
 }
 

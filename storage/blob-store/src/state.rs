@@ -80,6 +80,9 @@ pub(crate) struct Tree {
     /// The attributes of its single files, by which a start recognises their blobs as unchanged.
     #[serde(default)]
     pub(crate) attributes: BTreeSet<(Digest, Attributes)>,
+    /// The size of a tree's files if its packs are in this store. Only those count towards the quota.
+    #[serde(default)]
+    pub(crate) uncounted_bytes: u64,
     /// An earlier version, and the bytes of the files that both link. These only count there.
     #[serde(skip)]
     pub(crate) shared: Option<(Digest, u64)>,

@@ -77,7 +77,7 @@ impl Store {
 
     /// Returns the bytes that the folder of a manifest takes besides its blobs; `None` if it has no folder.
     pub fn unpacked_size(&self, manifest: Digest) -> Option<u64> {
-        self.state.lock().trees.get(&manifest).map(|tree| tree.other_bytes + tree.shared_bytes())
+        self.state.lock().trees.get(&manifest).map(|tree| tree.other_bytes + tree.shared_bytes() + tree.uncounted_bytes)
     }
 
     /// Removes the folder with the files of a manifest. A missing one is fine. Workloads must not use it any more.

@@ -44,13 +44,13 @@ impl Store {
     }
 
     /// Begins or continues the folder of a tree, and returns the batches that it lacks; `None` if it is whole. An existing folder is
-    /// its own base. Calls `make_room` before it takes more bytes of the quota.
+    /// its own base. Calls `make_room` before it takes more bytes of the quota; without that, the folder only needs room on the disk.
     pub fn begin_version(
         &self,
         manifest: Digest,
         index: Arc<Index>,
         base: Option<Base>,
-        make_room: &dyn Fn(u64),
+        make_room: Option<&dyn Fn(u64)>,
     ) -> Result<Option<(Version, Vec<Batch>)>, StoreError> {
         let path = self.folders.tree(manifest);
         let present = match base {
@@ -70,7 +70,19 @@ impl Store {
         };
         // After a crash, no index may describe files that have changed since.
         written(sync_folder(&self.folders.files), &path)?;
-        self.reserve_tree(manifest, index.space(), make_room)?;
+        let space = index.space();
+        // After a restart, shared files count for each folder.
+        let note = match make_room {
+            Some(make_room) => {
+                self.reserve_tree(manifest, space, make_room)?;
+                Tree { other_bytes: space, ..Tree::default() }
+            }
+            None => {
+                self.exempt_tree(manifest, space, space.saturating_sub(present.space()))?;
+                Tree { uncounted_bytes: space, ..Tree::default() }
+            }
+        };
+        written(fs::write(self.folders.tree_note(manifest), serde_json::to_vec(&note).unwrap_or_default()), &path)?;
 
         let begun = Update::begin(&path, &self.folders.temporary(), &present, Arc::clone(&index));
         let (update, batches) = written(begun, &path)?;
@@ -120,11 +132,20 @@ impl Store {
         state.reserve(after.saturating_sub(before))?;
         state.release(before.saturating_sub(after));
         state.trees.entry(manifest).or_default().other_bytes = after;
+        Ok(())
+    }
 
-        // After a restart, shared files count for each folder.
-        let note = serde_json::to_vec(&Tree { other_bytes: space, ..Tree::default() }).unwrap_or_default();
-        let path = self.folders.tree_note(manifest);
-        fs::write(&path, note).during(ACTION, &path)
+    /// Notes the space of a folder that doesn't count, if the disk has the bytes that it still needs.
+    fn exempt_tree(&self, manifest: Digest, space: u64, needed: u64) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        let free = state.free_on_disk();
+        if needed > free {
+            return Err(StoreError::DiskFull { needed, free });
+        }
+        let tree = state.trees.get_mut(&manifest).ok_or(StoreError::UnknownBlob(manifest))?;
+        let former = std::mem::replace(tree, Tree { uncounted_bytes: space, ..Tree::default() });
+        state.release(former.other_bytes);
+        Ok(())
     }
 }
 

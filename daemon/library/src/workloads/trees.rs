@@ -163,9 +163,12 @@ impl Parts {
         let library = self.library.clone();
         let runtime = tokio::runtime::Handle::current();
         let turn = Arc::clone(turn);
+        // The packs of this node's own folder count already.
+        let is_counted = revision.borrower.is_some();
         let beginning = move || {
             let make_room = |bytes: u64| runtime.block_on(library.make_room_now(bytes));
-            Ok((library.store().begin_version(manifest, index, base, &make_room)?, turn))
+            let make_room = is_counted.then_some(&make_room as &dyn Fn(u64));
+            Ok((library.store().begin_version(manifest, index, base, make_room)?, turn))
         };
         let (Some((version, batches)), _turn) = on_disk(beginning).await? else { return Ok(None) };
         let progress = Arc::new(Progress { done: AtomicU64::new(0), total: batches.iter().map(Batch::bytes).sum() });

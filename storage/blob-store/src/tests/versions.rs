@@ -45,7 +45,7 @@ fn base(added: &Added, is_idle: bool) -> Option<Base> {
 
 /// Makes the folder of a tree in another store, and returns the bytes that this has fetched.
 fn mount(from: &Store, to: &Store, added: &Added, base: Option<Base>) -> Result<u64, StoreError> {
-    let begun = to.begin_version(added.manifest, Arc::clone(&added.index), base, &|_| ())?;
+    let begun = to.begin_version(added.manifest, Arc::clone(&added.index), base, Some(&|_| ()))?;
     let Some((version, batches)) = begun else { return Ok(0) };
     for batch in &batches {
         version.write(batch, &from.read_content(&added.tree, batch.ranges())?)?;
@@ -89,7 +89,7 @@ fn a_folder_is_continued_after_a_kill_and_repaired_after_damage() {
     let [node, provider] = [Folder::new(), Folder::new()];
     let from = node.open(1 << 20);
     let added = add(&from, None, &[("a", 1, 3 << 20), ("b", 2, 5)]);
-    let begun = provider.open(4 << 20).begin_version(added.manifest, Arc::clone(&added.index), None, &|_| ());
+    let begun = provider.open(4 << 20).begin_version(added.manifest, Arc::clone(&added.index), None, Some(&|_| ()));
     let (version, batches) = begun.unwrap().unwrap();
     version.write(&batches[0], &from.read_content(&added.tree, batches[0].ranges()).unwrap()).unwrap();
 
