@@ -25,6 +25,14 @@ thread_local! {
 
 pub(crate) type Digest = ByteArray<16>;
 
+/// The function that has made the digests of blocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hash {
+    Blake3,
+    /// Only in snapshots of version 1.
+    Sha256,
+}
+
 /// The digests of a chunk's blocks. Those beyond the end of the list are zeros.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Digests(#[serde(deserialize_with = "bounded")] Vec<Digest>);
@@ -43,9 +51,19 @@ pub struct Blocks {
     pub(crate) compressed: Vec<u8>,
 }
 
+impl Hash {
+    fn of(self, block: &[u8]) -> Digest {
+        match self {
+            _ if block == [0; BLOCK] => ZEROS,
+            Self::Blake3 => Digest::new(blake3::hash(block).as_bytes().as_chunks().0[0]),
+            Self::Sha256 => digest(block).into(),
+        }
+    }
+}
+
 impl Digests {
     pub(crate) fn of(chunk: &[u8]) -> Self {
-        Self(chunk.chunks(BLOCK).map(block_digest).collect())
+        Self(chunk.chunks(BLOCK).map(|block| Hash::Blake3.of(block)).collect())
     }
 
     pub(crate) const fn count(&self) -> usize {
@@ -98,13 +116,21 @@ impl Blocks {
         for (offset, block) in mask.offsets().zip(bytes.chunks_mut(BLOCK)) {
             let digest = digests.0.get_mut(offset / BLOCK).ok_or(Error::Protocol)?;
             fill(offset, block)?;
-            *digest = block_digest(block);
+            *digest = Hash::Blake3.of(block);
         }
         Self::compress(digests, mask, &bytes)
     }
 
+    /// Packs all blocks of a chunk that a sink without files lacks.
+    pub(crate) fn of(digests: &Digests, chunk: &[u8]) -> Result<Self, Error> {
+        Self::select(digests.clone(), digests.non_zero(), chunk)
+    }
+
     /// Packs some blocks of a chunk that is known to have these digests.
     pub(crate) fn select(digests: Digests, mask: Mask, chunk: &[u8]) -> Result<Self, Error> {
+        if mask.count() as usize == digests.count() && chunk.len() == digests.count() * BLOCK {
+            return Self::compress(digests, mask, chunk);
+        }
         let blocks = mask.offsets().map(|offset| chunk.get(offset..offset + BLOCK));
         Self::compress(digests, mask, &blocks.collect::<Option<Vec<_>>>().ok_or(Error::Protocol)?.concat())
     }
@@ -118,13 +144,17 @@ impl Blocks {
     }
 
     /// Verifies the blocks, and passes each run of adjacent ones to `take` with its offset.
-    pub(crate) fn unpack(&self, mut take: impl FnMut(usize, &[u8]) -> Result<(), Error>) -> Result<(), Error> {
+    pub(crate) fn unpack(
+        &self,
+        hash: Hash,
+        mut take: impl FnMut(usize, &[u8]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let length = self.mask.count() as usize * BLOCK;
         let bytes = DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(&self.compressed, length)).ok();
         let bytes = bytes.filter(|bytes| bytes.len() == length).ok_or(Error::Protocol)?;
         let offsets: Vec<_> = self.mask.offsets().collect();
         for (offset, block) in offsets.iter().zip(bytes.chunks(BLOCK)) {
-            if self.digests.0.get(offset / BLOCK) != Some(&block_digest(block)) {
+            if self.digests.0.get(offset / BLOCK) != Some(&hash.of(block)) {
                 return Err(Error::Protocol);
             }
         }
@@ -146,8 +176,4 @@ pub(crate) fn digest<const N: usize>(bytes: &[u8]) -> [u8; N] {
     let mut start = [0; N];
     start.copy_from_slice(&Sha256::digest(bytes)[..N]);
     start
-}
-
-fn block_digest(block: &[u8]) -> Digest {
-    if block == [0; BLOCK] { ZEROS } else { digest(block).into() }
 }

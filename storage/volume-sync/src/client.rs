@@ -16,7 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     Error, Folders, Listing, VolumeId, frames,
-    piece::{Kind, RelativePath},
+    piece::{Kind, Piece, RelativePath},
     protocol::{Reply, Request, Response},
     server::Server,
 };
@@ -125,7 +125,7 @@ impl Volumes {
     /// Returns the user and the group that a volume belongs to: the first in it that isn't root, judging by its first few files.
     pub async fn owner_of(&self, volume: VolumeId) -> Result<(u32, u32), Error> {
         self.call(Request::StartScan(volume, RelativePath::default())).await?;
-        let Reply::Pieces(pieces) = self.call(Request::Scan).await? else { return Err(Error::Protocol) };
+        let pieces = self.scan().await?;
         let typical = pieces.iter().find(|piece| piece.attributes.user != 0).or(pieces.first());
         Ok(typical.map_or((0, 0), |piece| (piece.attributes.user, piece.attributes.group)))
     }
@@ -134,7 +134,7 @@ impl Volumes {
     pub async fn has_only_folders(&self, volume: VolumeId) -> Result<bool, Error> {
         self.call(Request::StartScan(volume, RelativePath::default())).await?;
         loop {
-            let Reply::Pieces(pieces) = self.call(Request::Scan).await? else { return Err(Error::Protocol) };
+            let pieces = self.scan().await?;
             if pieces.is_empty() {
                 return Ok(true);
             }
@@ -142,6 +142,12 @@ impl Volumes {
                 return Ok(false);
             }
         }
+    }
+
+    async fn scan(&self) -> Result<Vec<Piece>, Error> {
+        let reply = self.call(Request::Scan { with_blocks: false }).await?;
+        let Reply::Pieces(pieces) = reply else { return Err(Error::Protocol) };
+        Ok(pieces.into_iter().map(|(piece, _)| piece).collect())
     }
 
     pub async fn list(&self) -> Result<Listing, Error> {
@@ -153,7 +159,9 @@ impl Volumes {
         match self.call(Request::List).await? {
             Reply::Listing(listing) => Ok((listing, !self.is_live)),
             Reply::Unpausable(listing) => Ok((listing, false)),
-            Reply::Done | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) => Err(Error::Protocol),
+            Reply::Done | Reply::Empty | Reply::Pieces(_) | Reply::Missing(_) | Reply::Blocks(_) => {
+                Err(Error::Protocol)
+            }
         }
     }
 

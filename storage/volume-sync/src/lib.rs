@@ -1,7 +1,8 @@
 //! Copies volumes between providers, folders, snapshots and archives.
 //!
 //! In each *pass*, the source describes its files with a digest for every block, the sink says which blocks it lacks, and only
-//! those travel. So a copy resumes by running again. Neither end trusts the other.
+//! those are sent. So a copy resumes by running again. A sink without files says so once, and gets the blocks along with their
+//! description. Neither end trusts the other.
 //!
 //! | file | contents |
 //! |---|---|

@@ -63,13 +63,16 @@ pub enum Request {
     /// Selects the volume to read, and the file or folder in it.
     StartScan(VolumeId, RelativePath),
     /// Returns the next pieces; none at the end.
-    Scan,
+    Scan {
+        with_blocks: bool,
+    },
     Read(#[serde(deserialize_with = "bounded")] Vec<(Piece, Mask)>),
     /// Announces the volumes to write, with their sizes. They are incomplete from now on.
     Prepare(#[serde(deserialize_with = "bounded")] Vec<(VolumeId, u64)>),
+    /// Returns [`Reply::Empty`] if the sink lacks all blocks.
     StartPass(VolumeId),
-    /// Returns the blocks that the sink lacks.
-    Offer(#[serde(deserialize_with = "bounded")] Vec<Piece>),
+    /// Returns the blocks that the sink still lacks.
+    Offer(#[serde(deserialize_with = "bounded")] Vec<Scanned>),
     Write(#[serde(deserialize_with = "bounded")] Vec<(Piece, Blocks)>),
     /// Removes all files that were not offered in this pass.
     EndPass,
@@ -86,18 +89,22 @@ pub enum Request {
     Discard(VolumeId),
 }
 
+/// A piece, and its blocks if they are sent without a request.
+pub type Scanned = (Piece, Option<Blocks>);
+
 pub type Response = Result<Reply, Error>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Reply {
     Done,
     Listing(Listing),
-    Pieces(#[serde(deserialize_with = "bounded")] Vec<Piece>),
+    Pieces(#[serde(deserialize_with = "bounded")] Vec<Scanned>),
     Missing(#[serde(deserialize_with = "bounded")] Vec<Mask>),
     /// `None` for a file that is gone.
     Blocks(#[serde(deserialize_with = "bounded")] Vec<Option<Blocks>>),
     /// The listing of a workload that is running, and that its provider can't pause.
     Unpausable(Listing),
+    Empty,
 }
 
 impl VolumeId {

@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `chunks.rs`, `snapshot.rs` | the two kinds of files in a store |
+//! | `pack.rs` | the one file with the chunks of a temporary store |
 //! | `originals.rs` | the files outside of it that have some of its chunks |
 //! | `source.rs`, `sink.rs` | reads a snapshot; writes one |
 //! | `import.rs`, `export.rs` | turns a tar archive into a snapshot; the reverse |
@@ -13,6 +14,7 @@ mod compression;
 mod export;
 mod import;
 mod originals;
+mod pack;
 mod sink;
 mod snapshot;
 mod source;
@@ -27,7 +29,14 @@ use std::{
 };
 
 pub use self::export::Holes;
-use self::{chunks::Chunks, originals::Originals, sink::StoreSink, snapshot::Snapshot, source::StoreSource};
+use self::{
+    chunks::Chunks,
+    originals::{ArchiveFile, Originals},
+    pack::Pack,
+    sink::StoreSink,
+    snapshot::Snapshot,
+    source::StoreSource,
+};
 use crate::{Error, Summary, VolumeId, Volumes, server::Server};
 
 /// Its methods block, except for those that return [`Volumes`].
@@ -57,7 +66,9 @@ impl Store {
     /// are only verified when they are read.
     pub fn temporary(folder: &Path, keep_free: u64) -> Result<Self, Error> {
         let mut store = Self::open(folder, keep_free)?;
-        store.chunks.are_temporary = fs::read_dir(&store.chunks.folder)?.next().is_none();
+        let pack = Pack::open(&store.chunks.folder.join("pack"))?;
+        store.chunks.are_temporary = pack.is_empty();
+        store.chunks.pack = Some(Arc::new(pack));
         Ok(store)
     }
 
@@ -66,6 +77,13 @@ impl Store {
     #[must_use]
     pub fn with_originals(mut self, open: impl Fn(&Path) -> Option<File> + Send + Sync + 'static) -> Self {
         self.chunks.originals = Originals(Some(Arc::new(open)));
+        self
+    }
+
+    /// Lets a new temporary store read its chunks from the file that [`Self::read_tar`] will get, unless that is compressed.
+    #[must_use]
+    pub fn with_archive(mut self, file: File) -> Self {
+        self.chunks.archive = Some(Arc::new(ArchiveFile::new(file)));
         self
     }
 

@@ -14,8 +14,8 @@ use crate::{
     Error, Listing, Summary, VolumeId, Volumes,
     blocks::{BLOCK, Blocks, Mask},
     outline::Outline,
-    piece::{Piece, RelativePath},
-    protocol::{MAX_BLOCKS, Reply, Request},
+    piece::{Piece, RelativePath, Span},
+    protocol::{MAX_BLOCKS, Reply, Request, Scanned},
 };
 
 /// The requests in flight at each of a pass's four stages: up to 80 MiB/s with a round trip of 100 ms.
@@ -138,20 +138,21 @@ impl Transfer<'_> {
         let mut pass = Pass::default();
         for (from, to) in self.volumes {
             let scan = self.source.call(Request::StartScan(*from, RelativePath::new(&self.source.below)?));
-            tokio::try_join!(scan, self.sink.call(Request::StartPass(*to)))?;
-            self.send_differences(&mut pass).await?;
+            let (_, started) = tokio::try_join!(scan, self.sink.call(Request::StartPass(*to)))?;
+            self.send_differences(&mut pass, matches!(started, Reply::Empty)).await?;
             self.sink.call(Request::EndPass).await?;
         }
         Ok(pass)
     }
 
-    async fn send_differences(&self, pass: &mut Pass) -> Result<(), Error> {
+    /// A sink that `is_empty` gets the blocks along with their pieces, so it has nothing to ask for.
+    async fn send_differences(&self, pass: &mut Pass, is_empty: bool) -> Result<(), Error> {
         let mut outline = Outline::default();
         outline.summary = pass.summary.clone();
-        stream::repeat_with(|| self.source.call(Request::Scan))
+        stream::repeat_with(|| self.source.call(Request::Scan { with_blocks: is_empty }))
             .buffered(WINDOW)
             .map(|response| self.check(response?, &mut outline))
-            .inspect_ok(|pieces| pass.scanned.update(codec::encode(pieces)))
+            .inspect_ok(|pieces| pieces.iter().for_each(|(piece, _)| pass.scanned.update(codec::encode(piece))))
             .try_take_while(|pieces| ready(Ok(!pieces.is_empty())))
             .boxed()
             .map_ok(|pieces| self.offer(pieces))
@@ -172,9 +173,9 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    fn check(&self, reply: Reply, outline: &mut Outline) -> Result<Vec<Piece>, Error> {
+    fn check(&self, reply: Reply, outline: &mut Outline) -> Result<Vec<Scanned>, Error> {
         let Reply::Pieces(mut pieces) = reply else { return Err(Error::Protocol) };
-        for piece in &mut pieces {
+        for (piece, _) in &mut pieces {
             if let Some((user, group)) = self.source.owner {
                 piece.attributes.user = user;
                 piece.attributes.group = group;
@@ -185,10 +186,14 @@ impl Transfer<'_> {
         Ok(pieces)
     }
 
-    fn offer(&self, pieces: Vec<Piece>) -> impl Future<Output = Result<Wanted, Error>> + use<> {
-        let response = self.sink.call(Request::Offer(pieces.clone()));
+    fn offer(&self, scanned: Vec<Scanned>) -> impl Future<Output = Result<Wanted, Error>> {
+        let pieces: Vec<_> = scanned.iter().map(|(piece, _)| piece.clone()).collect();
+        let sizes = scanned.iter().filter_map(|(piece, blocks)| Some(bytes_of(piece.span()?, blocks.as_ref()?.mask)));
+        let pushed = sizes.sum();
+        let response = self.sink.call(Request::Offer(scanned));
         async move {
             let Reply::Missing(masks) = response.await? else { return Err(Error::Protocol) };
+            self.progress.sent.fetch_add(pushed, Relaxed);
             Ok(paired(pieces, masks)?.filter(|(_, mask)| mask.count() > 0).collect())
         }
     }
@@ -203,11 +208,15 @@ impl Transfer<'_> {
             let span = piece.checked_span()?;
             let blocks = blocks.filter(|blocks| blocks.mask == mask);
             is_torn |= blocks.as_ref().is_none_or(|blocks| blocks.digests != span.digests);
-            self.progress.sent.fetch_add(span.length().min(u64::from(mask.count()) * BLOCK as u64), Relaxed);
+            self.progress.sent.fetch_add(bytes_of(span, mask), Relaxed);
             changes.extend(blocks.map(|blocks| (piece, blocks)));
         }
         Ok((changes, is_torn))
     }
+}
+
+fn bytes_of(span: &Span, mask: Mask) -> u64 {
+    span.length().min(u64::from(mask.count()) * BLOCK as u64)
 }
 
 fn paired<A, B>(asked: Vec<A>, answers: Vec<B>) -> Result<impl Iterator<Item = (A, B)>, Error> {

@@ -1,6 +1,10 @@
 //! Replaces the content of a volume with an archive, a folder or a backup.
 
-use std::{io::Read, path::PathBuf};
+use std::{
+    fs::File,
+    io::{Read, Seek as _},
+    path::PathBuf,
+};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use daemon_schema::{Volume, VolumeState};
@@ -32,7 +36,7 @@ pub struct Writer {
 pub enum Input {
     Folder(PathBuf),
     /// A tar archive, and the number of leading folders to remove from its paths.
-    Archive(Box<dyn Read + Send>, usize),
+    Archive(File, usize),
 }
 
 /// Fills one of `all` volumes. Calls `on_written` once it has the new files.
@@ -45,13 +49,16 @@ pub async fn import(
     old_files: OldFiles,
     on_written: impl Fn(&Volume, &Summary) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    writer.check(client, all, volume).await?;
+    let old = writer.check(client, all, volume).await?;
     let source = match input {
-        Input::Archive(archive, strip) => Source::unpack(client, volume, archive, strip).await?,
+        Input::Archive(mut archive, strip) => {
+            let is_seekable = archive.metadata()?.is_file() && archive.stream_position()? == 0;
+            let file = is_seekable.then(|| archive.try_clone()).transpose()?;
+            Source::unpack(client, volume, Box::new(archive), file, strip).await?
+        }
         Input::Folder(path) => Source::Folder(path),
     };
     let is_empty = source.check_size(client, volume).await? == 0;
-    let old = writer.inspect(client, volume).await?;
     let would_only_delete = old.has_files && source.open().has_only_folders(VolumeId::ONLY).await?;
     let name = &volume.name;
     match &source {
@@ -102,7 +109,7 @@ pub async fn restore(
         };
         writer.check(client, &all, &volume).await?;
         let archive = backup::archive(&client.relocate()?, application, number, &name, Holes::LeftOut).await?;
-        let source = Source::unpack(client, &volume, Box::new(archive), 0).await?;
+        let source = Source::unpack(client, &volume, Box::new(archive), None, 0).await?;
         source.check_size(client, &volume).await?;
         volumes.push((volume, source));
     }
@@ -146,15 +153,19 @@ enum Source {
 }
 
 impl Source {
-    /// Reads the whole archive, so that a damaged one leaves the volume as it is.
+    /// Reads the whole archive, so that a damaged one leaves the volume as it is. If it is also a regular `file`, that needs no copy.
     async fn unpack(
         client: &Client,
         volume: &Volume,
         archive: Box<dyn Read + Send>,
+        file: Option<File>,
         strip: usize,
     ) -> anyhow::Result<Self> {
         let folder = staging::temporary()?;
-        let store = staging::open(folder.path())?;
+        let mut store = staging::open(folder.path())?;
+        if let Some(file) = file {
+            store = store.with_archive(file);
+        }
         let filled = store.clone();
         let reading = meter::counting(client, "reading the archive", move |counter| {
             Ok(filled.read_tar(SNAPSHOT, Metered(archive, counter), strip))
@@ -194,35 +205,27 @@ impl Source {
 
 impl Writer {
     /// Fails early, before a large archive is read.
-    async fn check(&self, client: &Client, all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
+    async fn check(&self, client: &Client, all: &[Volume], volume: &Volume) -> anyhow::Result<OldState> {
         select::require_stopped(all, volume)?;
-        if self.replace {
-            return Ok(());
-        }
-        let attempt = async |client: &Client, _: &_| {
-            Self::check_empty(&remote::connect(client, volume, false).await?, volume).await
-        };
-        self.patience.retry(client, &format!("checking {}", volume.name), attempt).await
-    }
-
-    async fn inspect(&self, client: &Client, volume: &Volume) -> anyhow::Result<OldState> {
         let attempt = async |client: &Client, _: &_| {
             let provider = remote::connect(client, volume, false).await?;
             Ok(OldState {
-                has_files: has_files(&provider, volume).await?,
+                has_files: self.check_files(&provider, volume).await?,
                 owner: provider.owner_of(VolumeId::of(&volume.key)).await.ok(),
             })
         };
         self.patience.retry(client, &format!("checking {}", volume.name), attempt).await
     }
 
-    async fn check_empty(provider: &Volumes, volume: &Volume) -> anyhow::Result<()> {
+    /// Returns whether a volume has files, and fails if these must stay.
+    async fn check_files(&self, provider: &Volumes, volume: &Volume) -> anyhow::Result<bool> {
+        let has_files = has_files(provider, volume).await?;
         ensure!(
-            !has_files(provider, volume).await?,
+            self.replace || !has_files,
             "{} already has files: add --replace to delete them. If you still need them, save them first with `tombolo volume export`",
             volume.name
         );
-        Ok(())
+        Ok(has_files)
     }
 
     /// Runs one step of a transfer into the volume, with retries.
@@ -239,11 +242,9 @@ impl Writer {
             let size = (volume.key.clone(), volume.size_bytes.unwrap_or_default());
             let mut sink = remote::connect(client, volume, true).await?.with_sizes([size]);
             // The service may have run since the first check.
-            if !self.replace {
-                Self::check_empty(&sink, volume).await?;
-            }
+            let has_files = self.check_files(&sink, volume).await?;
             // A provider that crashed while it exchanged the files has nothing left to keep.
-            let is_staged = old_files == OldFiles::Kept && has_files(&sink, volume).await?;
+            let is_staged = old_files == OldFiles::Kept && has_files;
             if is_staged {
                 sink.keep_old_files();
             }

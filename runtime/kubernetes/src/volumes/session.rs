@@ -126,7 +126,7 @@ impl Session {
                 }
                 return self.server().await?.call(&request).await;
             }
-            Request::Scan
+            Request::Scan { .. }
             | Request::Read(_)
             | Request::StartPass(_)
             | Request::Offer(_)

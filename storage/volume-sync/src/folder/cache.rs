@@ -25,20 +25,28 @@ impl Cache {
         Self { settled_before, flushed: BTreeSet::new(), chunks: BTreeMap::new() }
     }
 
-    pub(super) fn digests(&mut self, file: &File, stamp: Stamp, start: u64, length: u64) -> io::Result<Digests> {
+    /// Returns the digests of a chunk, and the chunk itself if it had to be read.
+    pub(super) fn digests(
+        &mut self,
+        file: &File,
+        stamp: Stamp,
+        start: u64,
+        length: u64,
+    ) -> io::Result<(Digests, Option<Vec<u8>>)> {
         if let Some(known) = self.chunks.get(&(stamp, start)) {
-            return Ok(known.clone());
+            return Ok((known.clone(), None));
         }
         let is_cacheable = stamp.size >= CHUNK
             && self.chunks.len() < MAX_CHUNKS
             && self.settled_before.is_some_and(|time| stamp.changed.0 < time)
             && (self.flushed.contains(&stamp) || flush(file));
-        let digests = contents::digests(file, start, length)?;
+        let chunk = contents::chunk(file, start, length)?;
+        let digests = Digests::of(&chunk);
         if is_cacheable {
             self.flushed.insert(stamp);
             self.chunks.insert((stamp, start), digests.clone());
         }
-        Ok(digests)
+        Ok((digests, Some(chunk)))
     }
 }
 

@@ -15,10 +15,14 @@ pub(super) fn read(file: &File, mut offset: u64, mut buffer: &mut [u8]) -> io::R
     Ok(())
 }
 
-pub(super) fn digests(file: &File, start: u64, length: u64) -> io::Result<Digests> {
+pub(super) fn chunk(file: &File, start: u64, length: u64) -> io::Result<Vec<u8>> {
     let mut chunk = padded(length);
     read(file, start, &mut chunk[..length as usize])?;
-    Ok(Digests::of(&chunk))
+    Ok(chunk)
+}
+
+pub(super) fn digests(file: &File, start: u64, length: u64) -> io::Result<Digests> {
+    Ok(Digests::of(&chunk(file, start, length)?))
 }
 
 /// Returns the start of the first chunk from `start` on that may have data, or else `end`.

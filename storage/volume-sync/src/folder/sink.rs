@@ -17,11 +17,11 @@ use super::{
     contents,
     renames::Renames,
     staging::{self, STAGING_FOLDER},
-    walk::{Walk, allocated, measure},
+    walk::{Walk, allocated, has_data, measure},
 };
 use crate::{
     Error, VolumeId,
-    blocks::{BLOCK, Blocks, CHUNK, Digests, Mask, padded},
+    blocks::{BLOCK, Blocks, CHUNK, Digests, Hash, Mask},
     outline::{LEAST_FILE, Outline},
     piece::{Kind, KnownChunks, Piece, RelativePath, Span},
     server::Sink,
@@ -180,7 +180,7 @@ impl Sink for FolderSink {
         Ok(())
     }
 
-    fn start_pass(&mut self, volume: VolumeId) -> Result<(), Error> {
+    fn start_pass(&mut self, volume: VolumeId) -> Result<bool, Error> {
         let mut folder = self.root(volume)?.to_owned();
         let mut old_files = None;
         if self.is_staged {
@@ -189,9 +189,11 @@ impl Sink for FolderSink {
         }
         // Each failed pass may have added a little.
         self.check_use(self.limit.saturating_add(self.limit / 2))?;
+        let files = Source::open(&folder)?;
+        let is_empty = !has_data(&files)? && !old_files.as_ref().map_or(Ok(false), has_data)?;
         self.pass = Some(Pass {
             volume,
-            files: Source::open(&folder)?,
+            files,
             folder,
             old_files,
             outline: Outline::default(),
@@ -203,7 +205,7 @@ impl Sink for FolderSink {
             missing: 0,
             is_cleared: false,
         });
-        Ok(())
+        Ok(is_empty)
     }
 
     fn offer(&mut self, piece: &Piece) -> Result<Mask, Error> {
@@ -217,7 +219,7 @@ impl Sink for FolderSink {
             }
             pass.missing = pass.missing.checked_sub(blocks.mask.count().into()).ok_or(Error::Protocol)?;
             let file = pass.files.root().file(&piece.path, OFlags::WRONLY)?;
-            blocks.unpack(|offset, run| {
+            blocks.unpack(Hash::Blake3, |offset, run| {
                 let length = run.len().min(span.length() as usize - offset);
                 Ok(file.write_all_at(&run[..length], span.start + offset as u64)?)
             })?;
@@ -368,8 +370,7 @@ impl Pass {
             return Ok(missing);
         }
         let length = span.length() as usize;
-        let mut chunk = padded(span.length());
-        contents::read(&old_files.read(path)?.0, span.start, &mut chunk[..length])?;
+        let chunk = contents::chunk(&old_files.read(path)?.0, span.start, span.length())?;
         let reusable = missing.without(span.digests.missing_in(&Digests::of(&chunk)));
         for offset in reusable.offsets() {
             file.write_all_at(&chunk[offset..length.min(offset + BLOCK)], span.start + offset as u64)?;

@@ -20,6 +20,7 @@ use crate::{
     Error, VolumeId, VolumeInfo,
     blocks::{BLOCK, Blocks, CHUNK, Digests, Mask},
     piece::{Attributes, Kind, Piece, RelativePath, Span},
+    protocol::Scanned,
     server::Source,
 };
 
@@ -79,18 +80,28 @@ impl Source for FolderSource {
         Ok(())
     }
 
-    fn scan(&mut self) -> Result<Option<Piece>, Error> {
+    fn scan(&mut self, with_blocks: bool) -> Result<Option<Scanned>, Error> {
         let scan = self.scan.as_mut().ok_or(Error::Protocol)?;
         if scan.unfinished.is_none() {
             scan.unfinished = scan.next()?.map(|found| (found, 0));
         }
         let Some((found, start)) = scan.unfinished.take() else { return Ok(None) };
-        let kind = scan.describe(&found, start, &mut self.cache).map_err(|error| error.at(&found.path))?;
+        let mut kind = scan.describe(&found, start);
+        let mut blocks = None;
+        if let (Kind::File(span), Some(file)) = (&mut kind, &found.file)
+            && span.length() == 0
+        {
+            span.end = span.file_size.min(start + CHUNK);
+            let hashed = self.cache.digests(file, found.listed.stamp, start, span.length());
+            let (digests, chunk) = hashed.map_err(|error| Error::from(error).at(&found.path))?;
+            blocks = chunk.filter(|_| with_blocks).map(|chunk| Blocks::of(&digests, &chunk)).transpose()?;
+            span.digests = digests;
+        }
         let extended = found.file.as_ref().map(Extended::read).unwrap_or_default();
         let attributes = Attributes::new(found.listed.entry.attributes, extended);
         let piece = Piece { path: found.path.clone(), attributes, kind };
         scan.unfinished = piece.span().filter(|span| span.end < span.file_size).map(|span| (found, span.end));
-        Ok(Some(piece))
+        Ok(Some((piece, blocks)))
     }
 
     fn read(&mut self, path: &RelativePath, span: &Span, mask: Mask) -> Result<Option<Blocks>, Error> {
@@ -138,28 +149,23 @@ impl Scan {
         }
     }
 
-    fn describe(&mut self, Found { path, listed, file }: &Found, start: u64, cache: &mut Cache) -> Result<Kind, Error> {
+    /// For a file, the span is the hole at `start`, which is empty if there is data.
+    fn describe(&mut self, Found { path, listed, file }: &Found, start: u64) -> Kind {
         if listed.has_other_names && listed.entry.kind != tree::Kind::Special {
             let first = self.linked.entry(listed.stamp.inode).or_insert_with(|| path.clone());
             if first != path {
-                return Ok(Kind::HardLink(first.clone()));
+                return Kind::HardLink(first.clone());
             }
         }
-        let file = match (&listed.entry.kind, file) {
-            (tree::Kind::File, Some(file)) => file,
-            (tree::Kind::Folder, _) => return Ok(Kind::Folder),
-            (tree::Kind::Symlink(target), _) => {
-                return Ok(Kind::Symlink(target.as_os_str().as_bytes().to_vec().into()));
+        match (&listed.entry.kind, file) {
+            (tree::Kind::File, Some(file)) => {
+                let file_size = listed.entry.size;
+                let end = contents::skip_hole(file, start, file_size);
+                Kind::File(Span { file_size, start, end, digests: Digests::default() })
             }
-            _ => return Ok(Kind::Special),
-        };
-        let file_size = listed.entry.size;
-        let mut span =
-            Span { file_size, start, end: contents::skip_hole(file, start, file_size), digests: Digests::default() };
-        if span.length() == 0 {
-            span.end = file_size.min(start + CHUNK);
-            span.digests = cache.digests(file, listed.stamp, start, span.length())?;
+            (tree::Kind::Folder, _) => Kind::Folder,
+            (tree::Kind::Symlink(target), _) => Kind::Symlink(target.as_os_str().as_bytes().to_vec().into()),
+            _ => Kind::Special,
         }
-        Ok(Kind::File(span))
     }
 }

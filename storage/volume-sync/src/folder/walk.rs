@@ -41,6 +41,17 @@ impl Walk {
     }
 }
 
+/// Returns whether a volume has any regular file that isn't empty.
+pub(super) fn has_data(volume: &Source) -> Result<bool, Error> {
+    let mut walk = Walk::new(volume, RelativePath::default())?;
+    while let Some((_, found)) = walk.next()? {
+        if found.entry.size > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Returns the disk space of a volume's contents.
 pub(super) fn measure(folder: &Path) -> Result<u64, Error> {
     measure_with(folder, |_, _| Ok(()))

@@ -1,9 +1,10 @@
-//! The contents of a store: a file for each chunk, with the blocks in which it differs from an earlier chunk, its *base*.
+//! The contents of a store: for each chunk, the blocks in which it differs from an earlier chunk, its *base*. A store of backups has a
+//! file for each, so that it can remove any of them.
 
 use std::{
     collections::BTreeSet,
     fs::{self, File},
-    io::{self, BufReader, Write as _},
+    io::{self, BufReader, Cursor, Read, Write as _},
     path::PathBuf,
     sync::Arc,
 };
@@ -11,10 +12,13 @@ use std::{
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
-use super::originals::Originals;
+use super::{
+    originals::{ArchiveFile, Originals},
+    pack::Pack,
+};
 use crate::{
     Error,
-    blocks::{BLOCK, Blocks, CHUNK, Digest, Digests},
+    blocks::{BLOCK, Blocks, CHUNK, Digest, Digests, Hash},
     frames,
 };
 
@@ -28,7 +32,9 @@ pub(super) struct Chunks {
     pub(super) lock: Arc<File>,
     /// Whether this process has written all of them, and needs them only until it ends.
     pub(super) are_temporary: bool,
+    pub(super) pack: Option<Arc<Pack>>,
     pub(super) originals: Originals,
+    pub(super) archive: Option<Arc<ArchiveFile>>,
 }
 
 /// The start of a chunk's file. Its [`Blocks`] follow.
@@ -41,7 +47,28 @@ pub(super) struct Header {
 
 impl Chunks {
     pub(super) fn new(folder: PathBuf, keep_free: u64, lock: File) -> Self {
-        Self { folder, keep_free, lock: Arc::new(lock), are_temporary: false, originals: Originals::default() }
+        Self {
+            folder,
+            keep_free,
+            lock: Arc::new(lock),
+            are_temporary: false,
+            pack: None,
+            originals: Originals::default(),
+            archive: None,
+        }
+    }
+
+    pub(super) fn has(&self, id: Digest) -> bool {
+        self.pack.as_ref().map_or_else(|| self.header(id).is_some(), |pack| pack.has(id))
+    }
+
+    /// Returns whether it is known to have no chunk.
+    pub(super) fn is_empty(&self) -> Result<bool, Error> {
+        match &self.pack {
+            _ if self.originals.0.is_some() => Ok(false),
+            Some(pack) => Ok(pack.is_empty()),
+            None => Ok(fs::read_dir(&self.folder)?.next().is_none()),
+        }
     }
 
     /// Returns `None` if the chunk is missing, or a crash has left it empty.
@@ -50,22 +77,22 @@ impl Chunks {
     }
 
     /// Returns a chunk's verified content.
-    pub(super) fn load(&self, id: Digest) -> Result<Vec<u8>, Error> {
-        self.load_within(id, MAX_DEPTH).map(|(_, chunk)| chunk)
+    pub(super) fn load(&self, id: Digest, hash: Hash) -> Result<Vec<u8>, Error> {
+        self.load_within(id, hash, MAX_DEPTH).map(|(_, chunk)| chunk)
     }
 
     /// Stores the chunk that results from these changes to `base`. It is neither verified nor durable yet.
     pub(super) fn add(&self, mut blocks: Blocks, mut base: Option<Header>) -> Result<(), Error> {
         let id = blocks.digests.id();
-        if self.header(id).is_some() {
+        if self.has(id) {
             return Ok(());
         }
         self.check_space()?;
         base.take_if(|_| blocks.mask.count() as usize == blocks.digests.count());
         if let Some(deep) = base.take_if(|base| base.depth >= MAX_DEPTH) {
             let mut chunk = self.load_or_discard(deep.digests.id())?;
-            patch(&mut chunk, &blocks)?;
-            blocks = Blocks::select(blocks.digests.clone(), blocks.digests.non_zero(), &chunk)?;
+            patch(&mut chunk, &blocks, Hash::Blake3)?;
+            blocks = Blocks::of(&blocks.digests, &chunk)?;
         }
         let depth = base.as_ref().map_or(0, |base| base.depth + 1);
         let header =
@@ -73,6 +100,9 @@ impl Chunks {
         let mut bytes = Vec::new();
         frames::write(&mut bytes, &header)?;
         frames::write(&mut bytes, &blocks)?;
+        if let Some(pack) = &self.pack {
+            return Ok(pack.append(id, &bytes)?);
+        }
         let mut file = NamedTempFile::new_in(&self.folder)?;
         file.write_all(&bytes)?;
         let path = self.path(id);
@@ -83,12 +113,15 @@ impl Chunks {
 
     /// Removes a damaged chunk and its damaged bases, so that the next copy fetches the data again.
     pub(super) fn load_or_discard(&self, id: Digest) -> Result<Vec<u8>, Error> {
-        let loaded = self.load(id);
+        let loaded = self.load(id, Hash::Blake3);
         if loaded != Err(Error::Damaged) {
             return loaded;
         }
         let base = self.header(id).and_then(|header| header.base);
-        durable::atomic::remove(&self.path(id))?;
+        match &self.pack {
+            Some(pack) => pack.remove(id)?,
+            None => durable::atomic::remove(&self.path(id))?,
+        }
         base.map(|base| self.load_or_discard(base)).transpose()?;
         Err(Error::Changed)
     }
@@ -130,21 +163,25 @@ impl Chunks {
         Ok(())
     }
 
-    fn load_within(&self, id: Digest, depth: u8) -> Result<(Digests, Vec<u8>), Error> {
+    fn load_within(&self, id: Digest, hash: Hash, depth: u8) -> Result<(Digests, Vec<u8>), Error> {
         let (header, mut file) = self.open(id)?;
         let blocks = Blocks { digests: header.digests, ..frames::read(&mut file).or(Err(Error::Damaged))? };
-        let base = header.base.map(|base| self.load_within(base, depth.checked_sub(1).ok_or(Error::Damaged)?));
+        let base = header.base.map(|base| self.load_within(base, hash, depth.checked_sub(1).ok_or(Error::Damaged)?));
         let (digests, mut chunk) = base.transpose()?.unwrap_or_default();
-        if !blocks.mask.contains(blocks.digests.missing_in(&digests)) || patch(&mut chunk, &blocks).is_err() {
+        if !blocks.mask.contains(blocks.digests.missing_in(&digests)) || patch(&mut chunk, &blocks, hash).is_err() {
             return Err(Error::Damaged);
         }
         Ok((blocks.digests, chunk))
     }
 
-    fn open(&self, id: Digest) -> Result<(Header, BufReader<File>), Error> {
-        let mut file = match File::open(self.path(id)) {
+    fn open(&self, id: Digest) -> Result<(Header, Box<dyn Read>), Error> {
+        let opened = match &self.pack {
+            Some(pack) => pack.read(id).map(|bytes| Box::new(Cursor::new(bytes)) as Box<dyn Read>),
+            None => File::open(self.path(id)).map(|file| Box::new(BufReader::new(file)) as Box<dyn Read>),
+        };
+        let mut file = match opened {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::Damaged),
-            opened => BufReader::new(opened?),
+            opened => opened?,
         };
         let header = frames::read::<Header>(&mut file).ok().filter(|header| header.digests.id() == id);
         Ok((header.ok_or(Error::Damaged)?, file))
@@ -156,11 +193,11 @@ impl Chunks {
     }
 }
 
-fn patch(chunk: &mut Vec<u8>, blocks: &Blocks) -> Result<(), Error> {
+fn patch(chunk: &mut Vec<u8>, blocks: &Blocks, hash: Hash) -> Result<(), Error> {
     if chunk.is_empty() {
         *chunk = vec![0; blocks.digests.count() * BLOCK];
     }
-    blocks.unpack(|offset, run| {
+    blocks.unpack(hash, |offset, run| {
         chunk.get_mut(offset..offset + run.len()).ok_or(Error::Protocol)?.copy_from_slice(run);
         Ok(())
     })

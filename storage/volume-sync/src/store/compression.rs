@@ -11,6 +11,8 @@ use crate::Error;
 const HEADER: usize = 512;
 /// The type of the header that `tar --label` puts first. It has no content.
 const LABEL: u8 = b'V';
+/// Enough for several small files with each read.
+const BUFFER: usize = 64 << 10;
 
 type Input<'a> = Box<dyn BufRead + 'a>;
 
@@ -32,18 +34,21 @@ enum Decoder<'a> {
     Zstd(zstd::Decoder<'static, Input<'a>>),
 }
 
-/// Returns the plain tar archive, from its first entry on.
-pub(super) fn open<'a>(input: impl Read + 'a) -> Result<Input<'a>, Error> {
+/// Returns the plain tar archive from its first entry on, and that entry's offset in the input unless this is compressed.
+pub(super) fn open<'a>(input: impl Read + 'a) -> Result<(Input<'a>, Option<u64>), Error> {
     let (mut start, mut input) = peek(input)?;
+    let mut offset = Some(0);
     if !is_header(&start)
         && let Some(compression) = recognise(&start)?
     {
         let decoder = Some(Decoder::new(compression, input).map_err(Unreadable::Input)?);
         (start, input) = peek(Streams { decoder, compression })?;
+        offset = None;
     }
     if is_header(&start) {
         if tar::Header::from_byte_slice(&start).entry_type().as_byte() == LABEL {
             input.read_exact(&mut start).map_err(Unreadable::Input)?;
+            offset = offset.and(Some(HEADER as u64));
         }
     } else if start.iter().any(|byte| *byte != 0) {
         return Err(Error::Archive(
@@ -52,14 +57,14 @@ pub(super) fn open<'a>(input: impl Read + 'a) -> Result<Input<'a>, Error> {
                 .to_owned(),
         ));
     }
-    Ok(input)
+    Ok((input, offset))
 }
 
 /// Returns the first bytes, and an input that still has them.
 fn peek<'a>(mut input: impl Read + 'a) -> Result<(Vec<u8>, Input<'a>), Unreadable> {
     let mut start = Vec::new();
     input.by_ref().take(HEADER as u64).read_to_end(&mut start).map_err(Unreadable::Input)?;
-    Ok((start.clone(), Box::new(BufReader::new(Cursor::new(start).chain(input)))))
+    Ok((start.clone(), Box::new(BufReader::with_capacity(BUFFER, Cursor::new(start).chain(input)))))
 }
 
 fn is_header(bytes: &[u8]) -> bool {

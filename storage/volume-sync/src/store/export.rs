@@ -9,7 +9,7 @@ use std::{
 
 use tar::{Builder, EntryType, Header};
 
-use super::{chunks::Chunks, source::StoreSource};
+use super::source::StoreSource;
 use crate::{
     Error, VolumeId,
     blocks::Digest,
@@ -44,7 +44,7 @@ pub(super) fn write(
     let mut output = BufWriter::with_capacity(BUFFER, output);
     source.start_scan(volume, RelativePath::default())?;
     let mut parts = Vec::new();
-    while let Some(piece) = source.scan()? {
+    while let Some((piece, _)) = source.scan(false)? {
         let Some(span) = piece.span() else {
             output.write_all(&headers(&piece, 0, &[])?)?;
             continue;
@@ -64,7 +64,7 @@ pub(super) fn write(
             output.write_all(&headers(&piece, span.file_size, &[])?)?;
         }
         for (range, chunk) in parts.drain(..) {
-            let bytes = chunk.map(|id| load(&source.chunks, &piece.path, &range, id)).transpose()?.unwrap_or_default();
+            let bytes = chunk.map(|id| source.load(&piece.path, &range, id)).transpose()?.unwrap_or_default();
             let length = (range.end - range.start).next_multiple_of(RECORD);
             // A chunk is padded to whole blocks, so only a hole lacks bytes.
             let data = bytes.get(..length as usize).unwrap_or(&bytes);
@@ -73,15 +73,6 @@ pub(super) fn write(
         }
     }
     Ok(archive::write_end(&mut output)?)
-}
-
-fn load(chunks: &Chunks, path: &Path, range: &Range<u64>, id: Digest) -> Result<Vec<u8>, Error> {
-    match chunks.load(id) {
-        Err(Error::Damaged) if chunks.originals.0.is_some() => {
-            chunks.originals.load(path, range, id).ok_or(Error::Changed)
-        }
-        loaded => loaded,
-    }
 }
 
 /// Returns the headers and the map of a file that only has data in these parts.

@@ -4,9 +4,10 @@
 //! pieces that describe it wait in a temporary file until the end.
 
 use std::{
+    cell::Cell,
     collections::{BTreeMap, VecDeque},
     fs::File,
-    io::{BufReader, BufWriter, Read, Seek as _},
+    io::{self, BufReader, BufWriter, Read, Seek as _},
     ops::Range,
     os::unix::ffi::OsStrExt as _,
     panic::resume_unwind,
@@ -37,6 +38,9 @@ const UNSTORED_CHUNKS: usize = 64;
 /// Takes the chunks to store, with their digests.
 type ToStore = mpsc::SyncSender<(Digests, Vec<u8>)>;
 
+/// Follows the offset in an archive, if that is known.
+struct Tracked<'a>(&'a mut dyn Read, &'a Cell<Option<u64>>);
+
 /// The entries that have been read.
 struct Entries {
     chunks: Chunks,
@@ -60,9 +64,9 @@ pub(super) fn read(chunks: Chunks, snapshot: PathBuf, input: &mut dyn Read, stri
     let mut entries = Entries::new(chunks.clone())?;
     // Compressing and storing the chunks takes longer than reading and hashing them, so it gets its own thread.
     let common = thread::scope(|scope| {
-        let (to_store, unstored) = mpsc::sync_channel(UNSTORED_CHUNKS);
+        let (to_store, unstored): (ToStore, _) = mpsc::sync_channel(UNSTORED_CHUNKS);
         let storing = thread::Builder::new().spawn_scoped(scope, || {
-            unstored.into_iter().try_for_each(|(digests, chunk)| store(&chunks, digests, chunk))
+            unstored.into_iter().try_for_each(|(digests, chunk)| store(&chunks, &digests, &chunk))
         })?;
         let common = entries.read(input, strip, to_store);
         storing.join().unwrap_or_else(|panic| resume_unwind(panic)).and(common)
@@ -80,12 +84,16 @@ pub(super) fn read(chunks: Chunks, snapshot: PathBuf, input: &mut dyn Read, stri
     tree.outline.finish()
 }
 
-fn store(chunks: &Chunks, digests: Digests, chunk: Vec<u8>) -> Result<(), Error> {
-    if chunks.header(digests.id()).is_some() {
-        return Ok(());
+fn store(chunks: &Chunks, digests: &Digests, chunk: &[u8]) -> Result<(), Error> {
+    if chunks.has(digests.id()) { Ok(()) } else { chunks.add(Blocks::of(digests, chunk)?, None) }
+}
+
+impl Read for Tracked<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        self.1.update(|offset| Some(offset? + count as u64));
+        Ok(count)
     }
-    let mask = digests.non_zero();
-    chunks.add(Blocks::select(digests, mask, &chunk)?, None)
 }
 
 impl Entries {
@@ -103,15 +111,16 @@ impl Entries {
 
     /// Reads a whole archive. Returns the first part that all of its paths have, or else the empty path.
     fn read(&mut self, input: &mut dyn Read, strip: usize, to_store: ToStore) -> Result<PathBuf, Error> {
-        let mut input = compression::open(input)?;
+        let (mut input, offset) = compression::open(input)?;
+        let offset = Cell::new(offset);
         let mut common: Option<PathBuf> = None;
-        archive::read_exactly(&mut input, |mut entry| {
+        archive::read_exactly(Tracked(&mut input, &offset), |mut entry| {
             if entry.details.special == Some(Special::Comment) || strip > 0 && !shorten(&mut entry, strip)? {
                 return Ok(());
             }
             let top: PathBuf = entry.path.components().take(1).collect();
             common = Some(if common.as_ref().is_none_or(|known| *known == top) { top } else { PathBuf::new() });
-            match self.add(&mut entry, &to_store) {
+            match self.add(&mut entry, &offset, &to_store) {
                 Err(Error::Protocol) => Err(refusal(&entry.path, INVALID)),
                 result => result,
             }
@@ -123,7 +132,7 @@ impl Entries {
         common.ok_or_else(|| Error::Archive("the archive is empty".to_owned()))
     }
 
-    fn add(&mut self, entry: &mut Entry<'_>, to_store: &ToStore) -> Result<(), Error> {
+    fn add(&mut self, entry: &mut Entry<'_>, offset: &Cell<Option<u64>>, to_store: &ToStore) -> Result<(), Error> {
         check_readable(entry)?;
         let kind = match &entry.kind {
             archive::Kind::Outside => return Err(refusal(&entry.path, "points outside the volume")),
@@ -148,11 +157,17 @@ impl Entries {
         if self.latest.len().max(self.hard_link_targets.len()) as u64 > MAX_FILES {
             return Err(Error::TooManyFiles);
         }
-        if entry.size > 0 { self.add_file(&piece, entry, to_store) } else { self.push(&piece) }
+        if entry.size > 0 { self.add_file(&piece, entry, offset, to_store) } else { self.push(&piece) }
     }
 
     /// Stores the chunks of a file that have data, and describes the rest as holes.
-    fn add_file(&mut self, file: &Piece, entry: &mut Entry<'_>, to_store: &ToStore) -> Result<(), Error> {
+    fn add_file(
+        &mut self,
+        file: &Piece,
+        entry: &mut Entry<'_>,
+        offset: &Cell<Option<u64>>,
+        to_store: &ToStore,
+    ) -> Result<(), Error> {
         let file_size = entry.size;
         let part = |span| Piece { kind: Kind::File(span), ..file.clone() };
         let mut extents = VecDeque::from(std::mem::take(&mut entry.extents));
@@ -160,13 +175,18 @@ impl Entries {
         while let Some(next) = extents.front() {
             let start = next.start / CHUNK * CHUNK;
             let end = file_size.min(start + CHUNK);
+            let before = offset.get();
             let chunk = read_chunk(entry.content, &mut extents, start..end)?;
             let span = Span { file_size, start, end, digests: Digests::of(&chunk) };
             if span.is_zero() {
                 continue;
             }
-            // If the other thread has failed, its error replaces this one.
-            to_store.send((span.digests.clone(), chunk)).or(Err(Error::Disconnected))?;
+            let in_one_piece = before.filter(|before| offset.get() == Some(before + span.length()));
+            match self.chunks.archive.as_ref().zip(in_one_piece) {
+                Some((archive, offset)) => archive.insert(span.digests.id(), offset),
+                // If the other thread has failed, its error replaces this one.
+                None => to_store.send((span.digests.clone(), chunk)).or(Err(Error::Disconnected))?,
+            }
             if described < start {
                 self.push(&part(hole(file_size, described..start)))?;
             }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Error, VolumeId,
-    blocks::{Blocks, Mask},
+    blocks::{Blocks, Hash, Mask},
     outline::space_of,
     piece::{KnownChunks, Piece, Span},
     server::Sink,
@@ -39,10 +39,10 @@ impl StoreSink {
     fn load_bases(&mut self) -> Option<()> {
         let snapshots = fs::read_dir(self.path.parent()?).ok()?.flatten();
         let newest = snapshots.max_by_key(|entry| entry.metadata().and_then(|metadata| metadata.modified()).ok())?;
-        let mut snapshot = Snapshot::open(&newest.path()).ok()?;
+        let mut snapshot = Snapshot::open(&newest.path()).ok().filter(|snapshot| snapshot.hash == Hash::Blake3)?;
         while let Some((volume, piece)) = snapshot.next().ok()? {
             // A base must not appear between the offer of a chunk and its blocks.
-            if let Some(span) = piece.span().filter(|span| self.chunks.header(span.digests.id()).is_some()) {
+            if let Some(span) = piece.span().filter(|span| self.chunks.has(span.digests.id())) {
                 self.bases.entry(volume).or_default().insert(&piece.path, span, span.digests.id());
             }
         }
@@ -78,9 +78,10 @@ impl Sink for StoreSink {
         Ok(())
     }
 
-    fn start_pass(&mut self, volume: VolumeId) -> Result<(), Error> {
+    fn start_pass(&mut self, volume: VolumeId) -> Result<bool, Error> {
+        let is_empty = self.chunks.is_empty()?;
         self.pass = Some(Draft::new(volume, &self.chunks.folder)?);
-        Ok(())
+        Ok(is_empty)
     }
 
     fn offer(&mut self, piece: &Piece) -> Result<Mask, Error> {
@@ -90,7 +91,7 @@ impl Sink for StoreSink {
         draft.volume.bytes += space_of(piece);
         let Some(span) = piece.span().filter(|span| !span.is_zero()) else { return Ok(Mask::default()) };
         let id = span.digests.id();
-        if self.chunks.header(id).is_some() {
+        if self.chunks.has(id) {
             self.bases()?.insert(&piece.path, span, id);
             return Ok(Mask::default());
         }

@@ -8,15 +8,17 @@ use std::{
 
 use crate::{
     Error, VolumeId, VolumeInfo,
-    blocks::{COMPRESSION, Digest},
+    blocks::{COMPRESSION, Digest, Hash},
     frames,
     piece::Piece,
 };
 
-const VERSION: u32 = 1;
+/// Version 1 only differs in its [`Hash`](enum@Hash).
+const VERSION: u32 = 2;
 
 pub(super) struct Snapshot {
     pub(super) volumes: Vec<VolumeInfo>,
+    pub(super) hash: Hash,
     /// `None` at the end.
     input: Option<zstd::Decoder<'static, BufReader<File>>>,
 }
@@ -33,10 +35,12 @@ impl Snapshot {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::NotFound),
             opened => zstd::Decoder::new(opened?)?,
         };
-        if frames::read::<u32>(&mut input).or(Err(Error::Damaged))? != VERSION {
-            return Err(Error::Failed("the snapshot was made by a later version: upgrade Tombolo".to_owned()));
-        }
-        Ok(Self { volumes: frames::read(&mut input).or(Err(Error::Damaged))?, input: Some(input) })
+        let hash = match frames::read(&mut input).or(Err(Error::Damaged))? {
+            1 => Hash::Sha256,
+            VERSION => Hash::Blake3,
+            _ => return Err(Error::Failed("the snapshot was made by a later version: upgrade Tombolo".to_owned())),
+        };
+        Ok(Self { volumes: frames::read(&mut input).or(Err(Error::Damaged))?, hash, input: Some(input) })
     }
 
     pub(super) fn next(&mut self) -> Result<Option<(VolumeId, Piece)>, Error> {

@@ -141,3 +141,36 @@ async fn only_what_the_originals_lack_travels_and_their_archive_is_whole() {
     assert_eq!(archive(&store).err(), Some(Error::Changed));
     store.write_files("a", |name| name != Path::new("same"), Vec::new()).unwrap();
 }
+
+#[tokio::test]
+async fn interrupted_export_only_lacks_the_rest() {
+    let [volume, folder] = folders();
+    fs::write(volume.path().join("first"), noise(1, 3000)).unwrap();
+    fs::write(volume.path().join("second"), noise(2, 500)).unwrap();
+    copy(&local(&volume), &Store::temporary(folder.path(), 0).unwrap().sink("a")).await.unwrap();
+    let pack = fs::File::options().write(true).open(folder.path().join("chunks/pack")).unwrap();
+    pack.set_len(pack.metadata().unwrap().len() - 1).unwrap();
+
+    let store = Store::temporary(folder.path(), 0).unwrap();
+    assert_eq!(copy(&local(&volume), &store.sink("a")).await, Ok(500));
+    store.write_tar("a", ONLY, Holes::Zeros, Vec::new()).unwrap();
+}
+
+#[tokio::test]
+async fn plain_archive_is_imported_without_a_copy_unless_it_changes() {
+    let [volume, home, folder, target, second] = folders();
+    fs::write(volume.path().join("large"), noise(1, 600_000)).unwrap();
+    fs::write(volume.path().join("small"), "data").unwrap();
+    write_at(&volume.path().join("sparse"), 1 << 20, b"end").unwrap();
+    let path = home.path().join("data.tar");
+    fs::write(&path, output_of(&volume, "tar -c --format=posix --sparse .")).unwrap();
+    let open = || fs::File::open(&path).unwrap();
+    let store = Store::temporary(folder.path(), 0).unwrap().with_archive(open());
+    store.read_tar("a", open(), 0).unwrap();
+    assert!(folder.path().join("chunks/pack").metadata().unwrap().len() < 1000);
+    copy(&store.source("a"), &local(&target)).await.unwrap();
+    assert_eq!(describe(&target), describe(&volume));
+
+    write_at(&path, 300_000, b"edit").unwrap();
+    assert!(matches!(copy(&store.source("a"), &local(&second)).await, Err(Error::Archive(_))));
+}

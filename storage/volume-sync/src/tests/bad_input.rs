@@ -108,6 +108,7 @@ fn symlinks_lead_nowhere() {
         let mut server = Folders { roots: [(volume, target.path().to_owned())].into(), ..writable(&target) }.server();
         server.respond(Request::Prepare(vec![(volume, 0)])).unwrap();
         server.respond(Request::StartPass(volume)).unwrap();
+        let pieces = pieces.into_iter().map(|piece| (piece, None)).collect();
         for request in
             [Request::Offer(pieces), Request::EndPass, Request::Commit, Request::StartScan(volume, path("link/file"))]
         {

@@ -102,7 +102,7 @@ async fn source_can_be_limited_to_one_path() {
 
 #[tokio::test]
 async fn file_that_changes_in_the_last_pass_prevents_the_commit() {
-    let [source, stored] = folders();
+    let [source, earlier, stored] = folders();
     let file = source.path().join("file");
     fs::write(&file, "old").unwrap();
     let mut server = writable(&source).server();
@@ -115,8 +115,30 @@ async fn file_that_changes_in_the_last_pass_prevents_the_commit() {
         }
     });
     let store = Store::open(stored.path(), 0).unwrap();
+    fs::write(earlier.path().join("other"), "data").unwrap();
+    copy(&local(&earlier), &store.sink("earlier")).await.unwrap();
     assert_eq!(copy(&changing, &store.sink("backup")).await, Err(Error::Changed));
-    assert_eq!(store.snapshots(), Ok(Vec::new()));
+    assert_eq!(store.snapshots(), Ok(vec!["earlier".to_owned()]));
+}
+
+#[tokio::test]
+async fn empty_sink_gets_the_blocks_without_asking() {
+    let [source, target, stored] = folders();
+    fs::write(source.path().join("large"), noise(1, 3 << 20)).unwrap();
+    fs::write(source.path().join("small"), "data").unwrap();
+    let store = Store::temporary(stored.path(), 0).unwrap();
+    for sink in [local(&target), store.sink("a")] {
+        let mut server = writable(&source).server();
+        let (pushing, _) = remote(move |mut stream| {
+            while let Ok(request) = frames::read(&mut stream)
+                && !matches!(request, Request::Read(_))
+            {
+                let _ = frames::write(&mut stream, &server.respond(request));
+            }
+        });
+        assert_eq!(copy(&pushing, &sink).await, Ok((3 << 20) + 4));
+    }
+    assert_eq!(describe(&target), describe(&source));
 }
 
 #[tokio::test]

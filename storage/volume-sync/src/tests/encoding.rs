@@ -1,10 +1,10 @@
-//! Other versions read these messages, and stores contain their pieces and blocks. So the bytes must not change.
+//! Stores contain the pieces and blocks of these messages, so their bytes must not change.
 
 use serde_bytes::ByteBuf;
 
 use super::*;
 use crate::{
-    blocks::{BLOCK, Blocks, Digests},
+    blocks::{BLOCK, Blocks, Digests, Hash},
     piece::{Attributes, Kind, Piece, RelativePath, Span},
     protocol::Request,
 };
@@ -20,7 +20,7 @@ fn requests_keep_their_bytes() {
     let file = piece("a/file", Kind::File(span));
     // Written by hand, since the output of zstd may change.
     let blocks = Blocks { mask, digests, compressed: hex::decode("28b52ffd60001f03000107").unwrap() };
-    blocks.unpack(|_, _| Ok(())).unwrap();
+    blocks.unpack(Hash::Blake3, |_, _| Ok(())).unwrap();
     let pieces = vec![
         piece("a", Kind::Folder),
         file.clone(),
@@ -31,14 +31,14 @@ fn requests_keep_their_bytes() {
     let requests = [
         Request::Prepare(vec![(ONLY, 9000)]),
         Request::StartPass(ONLY),
-        Request::Offer(pieces),
+        Request::Offer(pieces.into_iter().map(|piece| (piece, None)).collect()),
         Request::Write(vec![(file.clone(), blocks)]),
         Request::EndPass,
         Request::Commit,
         Request::List,
         Request::Pause,
         Request::StartScan(ONLY, path("a")),
-        Request::Scan,
+        Request::Scan { with_blocks: true },
         Request::Read(vec![(file, mask)]),
         Request::Resume,
         Request::KeepAlive,

@@ -153,13 +153,13 @@ pub(super) async fn import(global: &Global, args: ImportArgs) -> anyhow::Result<
     let volume = select::one(&all, &volume)?;
     let input = if source == *"-" {
         ensure!(!io::stdin().is_terminal(), WrongUsage("pipe an archive into this command, or name a file".into()));
-        Input::Archive(Box::new(io::stdin()), strip_components)
+        Input::Archive(io::stdin().as_fd().try_clone_to_owned()?.into(), strip_components)
     } else if source.is_dir() {
         ensure!(strip_components == 0, WrongUsage("--strip-components only applies to archives".into()));
         Input::Folder(source)
     } else {
         let file = File::open(&source).with_context(|| format!("cannot read {}", source.display()))?;
-        Input::Archive(Box::new(file), strip_components)
+        Input::Archive(file, strip_components)
     };
     let old_files = if in_place { OldFiles::Overwritten } else { OldFiles::Kept };
     let on_written = |volume: &Volume, summary: &Summary| report_written(global, volume, summary);

@@ -129,7 +129,7 @@ impl Session {
             Request::StartScan(volume, _) if self.is_incomplete(*volume) => return Err(Error::Incomplete),
             Request::Offer(_) | Request::Write(_) if self.engine.disk.spare() == 0 => return Err(Error::DiskFull),
             Request::StartScan(..)
-            | Request::Scan
+            | Request::Scan { .. }
             | Request::Read(_)
             | Request::StartPass(_)
             | Request::Offer(_)
