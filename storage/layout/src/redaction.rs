@@ -51,12 +51,12 @@ pub fn redact(record: &mut JobRecord) {
 
     if let Some(workload) = record.spec.pointer_mut("/workloads/0") {
         let is_pod = workload.get("wasm").is_none();
-        let mut previous = String::new();
+        let mut earlier = Vec::new();
         for field in ["command", "args"] {
             for word in texts(workload.get_mut(field)) {
-                let found = in_argument(&previous, word);
-                previous = std::mem::take(word);
-                *word = redaction.replace(&previous, found, is_pod);
+                let found = in_argument(&earlier, word);
+                earlier.push(word.clone());
+                *word = redaction.replace(word, found, is_pod);
             }
         }
         for script in texts(workload.get_mut("setup")) {
@@ -110,8 +110,7 @@ impl Redaction {
 
     /// Returns a program and its arguments without their secrets.
     pub fn command(&mut self, words: &[String]) -> Vec<String> {
-        let previous = std::iter::once("").chain(words.iter().map(String::as_str));
-        previous.zip(words).map(|(previous, word)| self.replace(word, in_argument(previous, word), false)).collect()
+        words.iter().enumerate().map(|(at, word)| self.replace(word, in_argument(&words[..at], word), false)).collect()
     }
 
     /// Returns a value of the list with this name, which may be empty, without its secrets.

@@ -6,6 +6,8 @@ use super::secret_names::{is_secret, is_secret_parameter};
 
 /// The name of the login in a URL.
 const LOGIN: &str = "login";
+/// The word before a name and its value in `aws configure set`, `npm config set` and the like.
+const SET: &str = "set";
 const QUOTES: [char; 2] = ['"', '\''];
 
 /// The place of a secret in a text, or of a variable or placeholder that stands for one.
@@ -31,12 +33,14 @@ pub(super) fn in_text(text: &str) -> Vec<Found> {
 }
 
 /// Searches an argument of a program. No shell splits it, so a value reaches to its end.
-pub(super) fn in_argument(previous: &str, word: &str) -> Vec<Found> {
+pub(super) fn in_argument(earlier: &[String], word: &str) -> Vec<Found> {
+    let previous = earlier.last().map_or("", String::as_str);
+    let is_setting = matches!(earlier, [.., verb, _] if verb == SET);
     let is_name = |name: &str| name.chars().all(is_in_name);
     if is_script_option(previous) {
         return in_text(word);
     }
-    if previous.starts_with('-') && is_name(previous) && is_option_value(previous, word) {
+    if (previous.starts_with('-') || is_setting) && is_name(previous) && is_option_value(previous, word) {
         return vec![Found { name: previous.to_owned(), range: 0..word.len() }];
     }
     match word.split_once('=') {
@@ -110,7 +114,7 @@ fn login(text: &str, at: usize) -> Option<Found> {
     (!is_account && !is_image).then(|| Found { name: LOGIN.to_owned(), range: start..start + length })
 }
 
-/// Finds the secret after a name, in `name=x`, `--name x`, `?name=x`, `"name": "x"` or `'Name: Bearer x'`.
+/// Finds the secret after a name, in `name=x`, `--name x`, `set name x`, `?name=x`, `"name": "x"` or `'Name: Bearer x'`.
 fn named_value(text: &str, place: Range<usize>) -> Option<Found> {
     let (before, name, after) = (&text[..place.start], &text[place.clone()], &text[place.end..]);
     let opening = before.chars().next_back().filter(|c| QUOTES.contains(c));
@@ -120,6 +124,7 @@ fn named_value(text: &str, place: Range<usize>) -> Option<Found> {
     let is_parameter = before.ends_with(['?', '&']) && !before.ends_with("&&");
     let next = closed.unwrap_or(after);
     let spaced = next.trim_start_matches([' ', '\t']);
+    let is_setting = before.split_whitespace().next_back() == Some(SET);
 
     let mut is_option = false;
     let (skipped, value) = if let Some(rest) = next.strip_prefix('=').filter(|rest| !rest.starts_with('=')) {
@@ -141,7 +146,7 @@ fn named_value(text: &str, place: Range<usize>) -> Option<Found> {
         } else {
             return None;
         }
-    } else if name.starts_with('-') && next.starts_with([' ', '\t', ',']) {
+    } else if (name.starts_with('-') || is_setting) && next.starts_with([' ', '\t', ',']) {
         is_option = true;
         let rest = next.trim_start_matches([' ', '\t', ',']);
         shell_word(rest.strip_prefix("\\\n").map_or(rest, str::trim_start))

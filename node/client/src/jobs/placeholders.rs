@@ -179,7 +179,7 @@ pub(super) fn unknown_names(command: &[String], values: &Values) -> Vec<String> 
     unknown.into_iter().collect()
 }
 
-/// Returns whether the braces between two texts belong to another language, as in `${x}`, `%{x}`, `{{x}}` and `f'{x}'`.
+/// Returns whether the braces between two texts belong to another language, as in `${x}`, `%{x}`, `{{x}}`, `\emph{x}` and `f'{x}'`.
 fn is_in_code(before: &str, after: &str) -> bool {
     let is_f_string = |quote: char| {
         let start = before.trim_end_matches(|c| c != quote).trim_end_matches([quote, '\\']);
@@ -191,6 +191,9 @@ fn is_in_code(before: &str, after: &str) -> bool {
     let program = before.split_whitespace().rfind(|word| !word.starts_with(['-', '\'', '"']));
     before.ends_with(['%', '{', ')'])
         || before.trim_end_matches(|c: char| c.is_alphanumeric() || c == '_').ends_with('$')
+        || before.trim_end_matches(char::is_alphabetic).ends_with('\\')
+            && !before.ends_with("\\n")
+            && !before.ends_with("\\t")
         || is_f_string('\'')
         || is_f_string('"')
         || is_format

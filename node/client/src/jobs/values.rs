@@ -340,6 +340,8 @@ mod tests {
             "jq -c '{name}' {}",
             "find -exec wc {} +",
             "curl -w %{http_code}",
+            r"plot --title '\textbf{loss}'",
+            r#"python -c 'print(f"it'\''s {x}")'"#,
             "echo {=x} {{x}} {1..3} $h{key}",
             r#"python -c "print(f'{x} {y.z}', '{n}'.format(n={'a': 1}))""#,
             r#"echo {"a": {"b": 1}}"#,

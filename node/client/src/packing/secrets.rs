@@ -3,6 +3,7 @@
 //! This guards against accidents. It only reads the start of a file, and looks into no other archives than tar files,
 //! except for the list of names in a zip file.
 
+mod compression;
 mod formats;
 
 use std::{
@@ -16,9 +17,9 @@ use std::{
 
 use anyhow::ensure;
 use durable::inventory::{API_TOKEN, ENTRIES};
-use flate2::read::GzDecoder;
 use ignore::gitignore::Gitignore;
 
+use self::compression::Compression;
 use super::patterns;
 
 pub(crate) const NEVER_UPLOADED: &str =
@@ -163,10 +164,10 @@ fn read_start(path: &Path) -> io::Result<Vec<u8>> {
     let mut file = fs::File::open(path)?;
     let mut start = Vec::with_capacity(BLOCK);
     (&mut file).take(BLOCK as u64).read_to_end(&mut start)?;
-    if start.starts_with(b"\x1f\x8b") {
+    if let Some(compression) = Compression::of(path, &start) {
         let mut unpacked = Vec::new();
         // What precedes any damage can still be searched.
-        let _ = read_archive(GzDecoder::new(start.as_slice().chain(file)), &mut unpacked);
+        let _ = compression.open(start.as_slice().chain(file)).and_then(|tar| read_archive(tar, &mut unpacked));
         return Ok(unpacked);
     }
     if start.starts_with(b"\xff\xfe") || start.starts_with(b"\xfe\xff") {

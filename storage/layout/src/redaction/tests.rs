@@ -30,6 +30,7 @@ fn secrets_in_scripts_are_hidden() {
         ("python -c \"login(token='abc'); key = 'd3f4g5h6'\"", "python -c \"login(token='#'); key = '#'\""),
         ("run --requirepass abc lab_key=0a1b2c3d4e5f", "run --requirepass # lab_key=#"),
         ("pip -i https://ana:p@ss@index/a@b git://abc@host", "pip -i https://#@index/a@b git://#@host"),
+        ("aws configure set aws_secret_access_key a/b && ls", "aws configure set aws_secret_access_key # && ls"),
         ("get s3://AKIA:se/cret@bucket/a", "get s3://#@bucket/a"),
         ("get 'https://h/?a=1&X-Amz-Signature=f0&api_key=x#y'", "get 'https://h/?a=1&X-Amz-Signature=#&api_key=##y'"),
     ] {
@@ -54,6 +55,13 @@ fn ordinary_options_and_references_stay() {
     ] {
         assert_eq!(Redaction::default().text(script), script);
     }
+}
+
+#[test]
+fn argument_after_the_name_of_a_setting_is_hidden() {
+    let hidden = |name: &str| Redaction::default().command(&["aws", "configure", "set", name, "eu"].map(str::to_owned));
+    assert_eq!(shortened(&hidden("aws_secret_access_key")[4]), "#");
+    assert_eq!(hidden("region")[4], "eu");
 }
 
 #[test]

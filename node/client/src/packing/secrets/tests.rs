@@ -146,6 +146,11 @@ fn archive_of_a_backup_is_found() {
     let archive = archive.into_inner().unwrap();
     let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
     compressed.write_all(&archive).unwrap();
+    let bzip2 = bzip2::read::BzEncoder::new(archive.as_slice(), bzip2::Compression::fast());
+    let bzip2: Vec<u8> = io::BufReader::new(bzip2).bytes().map(Result::unwrap).collect();
+    assert_eq!(found("a.tar.bz2", bzip2), Some(Secret::Own));
+    assert_eq!(found("a.tar.zst", zstd::encode_all(archive.as_slice(), 1).unwrap()), Some(Secret::Own));
+    assert_eq!(found("a.TXZ", include_bytes!("ledger.tar.xz")), Some(Secret::Own));
     assert_eq!(found("a", archive), Some(Secret::Own));
     assert_eq!(found("a", compressed.finish().unwrap()), Some(Secret::Own));
 }
