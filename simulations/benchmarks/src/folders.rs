@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File},
     io::{self, Read as _},
+    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -13,7 +14,7 @@ use tombolo::sandbox::Node;
 
 use crate::{
     docker::output,
-    jobs::{INPUT, NOTHING, READ, empty_folder, job, medians, tasks, with_image, write_random},
+    jobs::{INPUT, NOTHING, READ, ROUNDS, empty_folder, job, medians, tasks, with_image, write_random},
     pair::Pair,
     rsync::Rsync,
     start::{memory, peak_memory, reset_peak_memory},
@@ -27,6 +28,9 @@ const FILES_PER_FOLDER: usize = 1000;
 /// The large mount consists of this many files.
 const SHARDS: u64 = 100;
 const SHARD_BYTES: u64 = 30_000_000;
+/// One percent of the large file changes, in this many places.
+const LARGE_FILE: u64 = 1_000_000_000;
+const CHANGED_PLACES: u64 = 100;
 const MOUNT: &[&str] = &["--rm", "--mount=/data=data"];
 
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
@@ -45,10 +49,23 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             Ok([mounting_job(pair, &folder).await?, copy])
         })
         .await?;
-        rows.push(Row::beside("a job that mounts 100,000 new files of 4 kB, beside rsync", mount, copy, 1.0));
+        rows.push(Row::beside("a job that mounts 100,000 new files of 4 kB, beside rsync", mount, copy, 0.6));
 
-        let sent = bytes_after_change(pair).await? / 1e6;
+        let folder = pair.sandbox.path().join("job");
+        let before = sent_to_providers(&pair.borrower).await?;
+        let change = || write_random(&folder.join("data/50/50000.jpg"), FILE_BYTES as u64);
+        let [changed, update] = after_changes(pair, &rsync, &folder, change).await?;
+        rows.push(Row::beside("that job after one file has changed, beside rsync", changed, update, 1.0));
+        let sent = (sent_to_providers(&pair.borrower).await? - before) / ROUNDS as f64 / 1e6;
         rows.push(Row::new("sent after one of these files has changed", sent, "MB", Aim::AtMost(0.2)));
+
+        let [changed, update] = changed_large_file(pair, &rsync).await?;
+        rows.push(Row::beside(
+            "a job after 1% of a mounted file of 1 GB has changed, beside rsync",
+            changed,
+            update,
+            0.3,
+        ));
 
         let [unchanged, empty] = unchanged_mount(pair).await?;
         rows.push(Row::beside(
@@ -146,13 +163,41 @@ pub(crate) async fn small_files(pair: &Pair, count: usize) -> anyhow::Result<Pat
     Ok(folder)
 }
 
-/// Changes one file of the folder that the last job has mounted, and returns the bytes that the next job sends to its provider.
-async fn bytes_after_change(pair: &Pair) -> anyhow::Result<f64> {
-    let folder = pair.sandbox.path().join("job");
-    let before = sent_to_providers(&pair.borrower).await?;
-    write_random(&folder.join("data/50/50000.jpg"), FILE_BYTES as u64)?;
+/// Returns the times of a job and of rsync after each change to a folder that the provider has.
+async fn after_changes(
+    pair: &Pair,
+    rsync: &Rsync,
+    folder: &Path,
+    change: impl Fn() -> io::Result<()>,
+) -> anyhow::Result<[Duration; 2]> {
+    rsync.update(&folder.join("data")).await?;
+    let times = medians(async || {
+        // rsync only compares whole seconds.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        change()?;
+        let update = rsync.update(&folder.join("data")).await?;
+        Ok([mounting_job(pair, folder).await?, update])
+    })
+    .await?;
+    rsync.remove_copies()?;
+    Ok(times)
+}
+
+async fn changed_large_file(pair: &Pair, rsync: &Rsync) -> anyhow::Result<[Duration; 2]> {
+    let folder = small_files(pair, 1).await?;
+    let path = folder.join("data/large");
+    write_random(&path, LARGE_FILE)?;
     mounting_job(pair, &folder).await?;
-    Ok(sent_to_providers(&pair.borrower).await? - before)
+    let change = || {
+        let file = File::options().write(true).open(&path)?;
+        let mut bytes = vec![0; (LARGE_FILE / 100 / CHANGED_PLACES) as usize];
+        for place in 0..CHANGED_PLACES {
+            File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+            file.write_all_at(&bytes, place * LARGE_FILE / CHANGED_PLACES)?;
+        }
+        Ok(())
+    };
+    after_changes(pair, rsync, &folder, change).await
 }
 
 async fn sent_to_providers(node: &Node) -> anyhow::Result<f64> {

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The median of this many turns counts.
-const ROUNDS: usize = 3;
+pub(crate) const ROUNDS: usize = 3;
 /// The usual size of an input, in bytes.
 pub(crate) const INPUT: u64 = 300_000_000;
 /// The arguments of BusyBox for each kind of task.

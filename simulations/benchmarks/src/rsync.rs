@@ -58,13 +58,22 @@ impl Rsync {
 
     /// Returns the time that a first copy of a file or a folder takes.
     pub(crate) async fn copy(&self, source: &Path) -> anyhow::Result<Duration> {
+        let took = self.update(source).await?;
+        self.remove_copies()?;
+        Ok(took)
+    }
+
+    /// Returns the time that bringing a copy up to date takes. The copy stays.
+    pub(crate) async fn update(&self, source: &Path) -> anyhow::Result<Duration> {
         let target = format!("127.0.0.1:{}/", self.target.display());
         rustix::fs::sync();
         let begun = Instant::now();
         output(Command::new("rsync").args(["-a", "-e", &self.ssh]).arg(source).arg(target)).await?;
-        let took = begun.elapsed();
-        fs::remove_dir_all(&self.target)?;
-        Ok(took)
+        Ok(begun.elapsed())
+    }
+
+    pub(crate) fn remove_copies(&self) -> std::io::Result<()> {
+        fs::remove_dir_all(&self.target)
     }
 
     /// Makes one of several numbered copies with compression, over a connection from this address.

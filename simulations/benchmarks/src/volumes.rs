@@ -37,7 +37,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         let script = server("8080");
         let submit =
             ["submit", "--name=app", "--image", IMAGE, "--volume=data:/data", "--", BUSYBOX, "sh", "-c", &script];
-        let [upload, export, input, import, copy] = medians(async || {
+        let [upload, export, input, import, stopped_export, copy] = medians(async || {
             run(&submit).await?;
             let upload = run(&["cp", &format!("{}/.", data.display()), "app:/data"]).await?;
             let export = run(&["volume", "export", "app/data", &archive]).await?;
@@ -47,17 +47,20 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             run(&submit).await?;
             run(&["stop", "app"]).await?;
             let import = run(&["volume", "import", "app/data", &archive]).await?;
+            fs::remove_file(&archive)?;
+            let stopped_export = run(&["volume", "export", "app/data", &archive]).await?;
             run(&["delete", "app", "--delete-data", "--wait"]).await?;
             fs::remove_file(&archive)?;
-            Ok([upload, export, input, import, rsync.copy(&data).await?])
+            Ok([upload, export, input, import, stopped_export, rsync.copy(&data).await?])
         })
         .await?;
         let stop = stop_with_mount(pair, &data).await?;
         Ok(vec![
             Row::beside("`cp` of 380 MB in 20,000 files into a volume, beside rsync", upload, copy, 2.0),
-            Row::beside("exporting that volume while it runs, beside rsync", export, copy, 2.0),
+            Row::beside("exporting that volume while it runs, beside rsync", export, copy, 0.7),
+            Row::beside("exporting it while it is stopped, beside rsync", stopped_export, copy, 0.5),
             Row::beside("passing that archive to `exec`, beside rsync", input, copy, 1.0),
-            Row::beside("importing that archive, beside rsync", import, copy, 2.0),
+            Row::beside("importing that archive, beside rsync", import, copy, 0.5),
             Row::beside("stopping a service that has added a file to such a mount, beside rsync", stop, copy, 1.0),
         ])
     })
