@@ -88,7 +88,7 @@ pub use schedule::{Overlap, Run, Schedule};
 pub use segments::DEFAULT_SEGMENT;
 pub use service_names::{ServicePlace, current_name, label};
 pub use services::{Service, ServicePort};
-pub use tasks::{INDEX_VARIABLE, MAX_EARLIER_JOBS, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
+pub use tasks::{INDEX_VARIABLE, MAX_EARLIER_JOBS, MAX_RETRIES, MAX_SLOTS, OwnInput, Priority, Tasks, Worker};
 pub use uses::UsedService;
 pub use volumes::DeclaredVolume;
 

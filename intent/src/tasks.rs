@@ -24,7 +24,7 @@ pub const MAX_SLOTS: u16 = 256;
 /// The most retries of a task.
 pub const MAX_RETRIES: u32 = 1000;
 /// The most jobs whose results one job gets. Each adds an archive to its input, which has room for 256 files.
-pub const MAX_EARLIER_JOBS: usize = 50;
+pub const MAX_EARLIER_JOBS: usize = 500;
 /// The most characters in the name of a job whose tasks add their number and that of their attempt.
 const MAX_NAME: usize = 50;
 /// The variable with the number of a task, from 0, as Kubernetes names it.
@@ -114,9 +114,20 @@ pub struct Worker {
     /// Whether the node has added those results to `input`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_earlier_results: bool,
+    /// The input without those results, which takes the place of `input` again when the job has succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub own_input: Option<OwnInput>,
     /// The bytes that the node has added to the job's storage for those results.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_size: Option<u64>,
+}
+
+/// What the user has sent for a job that waits for others.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct OwnInput {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
 }
 
 impl Worker {
@@ -200,6 +211,12 @@ impl Intent {
     /// Returns the reference of the job's input.
     pub fn input(&self) -> Option<Reference> {
         self.worker()?.input.as_ref()?.parse().ok()
+    }
+
+    /// Returns the references of the job's input, with and without the results of earlier jobs.
+    pub fn inputs(&self) -> impl Iterator<Item = Reference> + use<> {
+        let own = self.worker().and_then(|worker| worker.own_input.as_ref()?.reference.as_ref()?.parse().ok());
+        self.input().into_iter().chain(own)
     }
 
     /// Returns the jobs that must succeed before its job starts.

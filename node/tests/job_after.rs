@@ -1,12 +1,17 @@
 //! Jobs that wait for other jobs, with real daemons and a real engine.
 
-use std::fs;
+use std::{
+    fs,
+    os::unix::fs::{FileExt as _, PermissionsExt as _},
+};
 
 use tombolo::sandbox::Output;
 
 use crate::{
     containers::{IMAGE, SETTINGS},
     jobs::{Lab, finish},
+    metrics::traffic,
+    support::noise,
 };
 
 async fn command(lab: &Lab, line: &str) -> Output {
@@ -32,7 +37,7 @@ async fn last_step_gets_the_results_of_all_earlier_steps_instead_of_stale_copies
     let prepare = "[ -e fixed ] && busybox rm prepared/old && echo new >prepared/data && echo x >prepared/.envrc";
     let sweep = "echo $(cat prepared/data) {} >results/score";
     let summarise = "[ -e checked ] && busybox ls prepared results results/1 && cat results/*/score prepared/data && \
-                     [ ! -e prepared/.envrc ]";
+                     [ -e prepared/.envrc ]";
     for (options, script) in [
         ("--name prepare --out prepared", prepare),
         ("--name sweep --after prepare --each x=a,b --out results", sweep),
@@ -66,4 +71,45 @@ async fn last_step_gets_the_results_of_all_earlier_steps_instead_of_stale_copies
     let listing = "prepared:\ndata\n\nresults:\n1\n2\nnotes\nrecord.yaml\ntasks.tsv\n\nresults/1:\nscore\n";
     assert_eq!(output.stdout, format!("{listing}new a\nnew b\nnew\n"), "{output:?}");
     assert_eq!(output.code, Some(0), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_step_of_a_chain_only_sends_what_is_new() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    fs::write(lab.folder.join("genome"), noise("genome", 4 << 20)).unwrap();
+    let first = "busybox head -c 4000000 /dev/urandom >state/large && busybox ln state/large state/twin";
+    submit(&lab, "--name first --out state", first).await;
+    submit(&lab, "--name second --after first --out state", "busybox rm state/large && echo 2 >state/step").await;
+    assert_eq!(command(&lab, "job wait second").await.code, Some(0));
+
+    let sent = traffic(&lab.pair.borrower).await;
+    submit(&lab, "--name third --after second", "busybox ls state && busybox wc -c <state/twin").await;
+    assert_eq!(command(&lab, "job wait third").await.code, Some(0));
+    assert!(command(&lab, "job logs third").await.stdout.ends_with("twin\n4000000\n"));
+    assert!(traffic(&lab.pair.borrower).await - sent < 1e6);
+    let record = command(&lab, "job record third").await.stdout;
+    assert!(record.contains("state/twin"), "{record}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_input_only_sends_its_changes_and_keeps_its_permissions() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    fs::write(lab.folder.join("genome"), noise("genome", 4 << 20)).unwrap();
+    lab.write("notes", "nobody may keep this");
+    fs::set_permissions(lab.folder.join("genome"), fs::Permissions::from_mode(0o640)).unwrap();
+    submit(&lab, "--name first", "true").await;
+    assert_eq!(command(&lab, "job wait first").await.code, Some(0));
+
+    fs::remove_file(lab.folder.join("notes")).unwrap();
+    fs::File::options()
+        .write(true)
+        .open(lab.folder.join("genome"))
+        .unwrap()
+        .write_all_at(b"edit", (4 << 20) - 4)
+        .unwrap();
+    let sent = traffic(&lab.pair.borrower).await;
+    submit(&lab, "--name second", "busybox ls && busybox stat -c %a genome && busybox tail -c 4 genome").await;
+    assert_eq!(command(&lab, "job wait second").await.code, Some(0));
+    assert_eq!(command(&lab, "job logs second").await.stdout.trim_end(), "genome\n640\nedit");
+    assert!(traffic(&lab.pair.borrower).await - sent < 1e6);
 }

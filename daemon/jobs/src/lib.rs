@@ -19,6 +19,7 @@
 //! | `records.rs` | says what made the results of a job, also after they have expired |
 //! | `download.rs` | joins the results of all tasks into one archive |
 //! | `after.rs` | adds the results of earlier jobs to the input of a job |
+//! | `upload.rs` | stores files for that input |
 //! | `check.rs`, `checksum.rs` | finds results that are missing or damaged; damaged checkpoints |
 
 mod after;
@@ -38,6 +39,7 @@ mod slot;
 mod store;
 mod streams;
 mod tail;
+mod upload;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -62,7 +64,7 @@ use rear_proto::{
     tasks::{Brief, TaskEnd},
     workload::LogLine,
 };
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
 use worker::messages::{Assignment, Details, MAX_OUTPUT, Outcome, Packed, new_id};
@@ -77,9 +79,6 @@ pub use self::{
     tail::Tail,
 };
 use self::{calls::Worker, index::Indexes, job::Job, scattered::Inputs, slot::SlotSession, store::Folder};
-
-/// The files of an input that define its tasks, as opposed to their working folder.
-pub const TASK_FILES: [&str; 2] = [VALUES_FILE, worker::values::STDIN_FILE];
 
 /// A result, with the end of its standard output and of its standard error.
 pub type WithOutput = (Entry, [Tail; 2]);
@@ -114,7 +113,7 @@ struct Inner {
     /// Signals that the results of some job are being removed.
     forgetting: Notify,
     /// Lets one job at a time gather earlier results, since many jobs may wait for the same ones.
-    gathering: Semaphore,
+    passed: tokio::sync::Mutex<after::Passed>,
     /// Held while a record is changed.
     recording: tokio::sync::Mutex<()>,
 }
@@ -140,7 +139,7 @@ impl Jobs {
             indexes: Indexes::default(),
             offered: Mutex::default(),
             forgetting: Notify::new(),
-            gathering: Semaphore::new(1),
+            passed: tokio::sync::Mutex::default(),
             recording: tokio::sync::Mutex::default(),
         }))
     }

@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     ops::Range,
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{Arc, Weak},
 };
 
@@ -63,7 +63,7 @@ impl Inputs {
             if name == VALUES_FILE {
                 values = read(&library, digest, parse_values).await?;
             } else if name.ends_with(Worker::SCATTERED) {
-                let entries = read(&library, digest, tar_file::members).await?;
+                let entries = read(&library, digest, |path| tar_file::members(&path)).await?;
                 files.extend(entries.into_iter().map(|member| (member.entry.path, (digest, member.range))));
             }
         }
@@ -131,14 +131,14 @@ pub(crate) async fn intact(library: &Library, digest: Digest) -> io::Result<Path
 pub(crate) async fn read<T: Send + 'static>(
     library: &Library,
     digest: Digest,
-    parse: fn(&Path) -> io::Result<T>,
+    parse: fn(PathBuf) -> io::Result<T>,
 ) -> io::Result<T> {
     let store = library.store().clone();
     tokio::task::spawn_blocking(move || store.verify(digest)).await??;
     let path = intact(library, digest).await?;
-    tokio::task::spawn_blocking(move || parse(&path)).await?
+    tokio::task::spawn_blocking(move || parse(path)).await?
 }
 
-fn parse_values(path: &Path) -> io::Result<Values> {
+fn parse_values(path: PathBuf) -> io::Result<Values> {
     Ok(serde_json::from_slice(&fs::read(path)?)?)
 }

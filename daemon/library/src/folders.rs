@@ -128,7 +128,7 @@ impl Library {
     }
 
     /// Lets the blobs of these manifests give way as soon as nothing refers to them.
-    pub(crate) async fn note_replaceable(&self, manifests: Vec<Digest>) {
+    pub async fn note_replaceable(&self, manifests: Vec<Digest>) {
         self.0.store.note_replaced(&self.blobs_behind(manifests).await.unwrap_or_default());
     }
 

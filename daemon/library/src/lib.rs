@@ -13,6 +13,7 @@
 //! | `follow.rs` | asks the partners of subscriptions |
 //! | `publish.rs` | stores files as a revision |
 //! | `trees.rs` | stores the local folders that workloads mount, and reads them for providers |
+//! | `inputs.rs` | stores the inputs of jobs |
 //! | `resumable.rs` | receives uploads that continue after an interruption |
 //! | `import.rs` | stores an uploaded image as a revision |
 //! | `pin.rs` | finds the revisions that intents name |
@@ -38,6 +39,7 @@ mod domain;
 mod folders;
 mod follow;
 mod import;
+mod inputs;
 mod logins;
 mod pin;
 mod platforms;
@@ -83,6 +85,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use transport::Handle;
 use vfabric::Deployment;
 
+pub use blob_store::NewInput;
 pub use library::Lodger;
 
 pub use self::{
@@ -111,6 +114,8 @@ pub struct Library(Arc<Inner>);
 
 /// Returns the bytes of a stored bundle.
 type LoadBundle = dyn Fn(&Digest) -> Option<Arc<Vec<u8>>> + Send + Sync;
+
+type Clean = fn(&Store, Time, &BTreeSet<Digest>) -> Result<Cleaned, StoreError>;
 
 struct Inner {
     store: Store,
@@ -207,7 +212,7 @@ impl Library {
         Box::pin(async move {
             loop {
                 tokio::time::sleep(CLEAN_INTERVAL).await;
-                self.remove_unused(Store::clean).await;
+                self.remove_unused_except(Store::clean, is_recent_input).await;
                 self.forget_unused().await;
                 self.release_spare_blobs().await;
             }
@@ -298,7 +303,12 @@ impl Library {
     }
 
     /// Removes files that nothing needs; `clean` decides how soon.
-    async fn remove_unused(&self, clean: fn(&Store, Time, &BTreeSet<Digest>) -> Result<Cleaned, StoreError>) {
+    async fn remove_unused(&self, clean: Clean) {
+        self.remove_unused_except(clean, |_, _| false).await;
+    }
+
+    /// Does the same, but keeps the folders of some manifests.
+    async fn remove_unused_except(&self, clean: Clean, stays: fn(&Store, Digest) -> bool) {
         let query = |managers: &agent::Managers, _| {
             // Later replicas need the same files, even if the revision has changed since.
             let wanted: Vec<_> = wanted_manifests(managers).collect();
@@ -314,7 +324,7 @@ impl Library {
             with_contents(&store, wanted, &mut needed);
             senders::with_copies(&store, sent, &mut needed);
             let mounted = with_contents(&store, mounted, &mut needed);
-            let mut unused = store.trees().into_iter().filter(|tree| !mounted.contains(tree));
+            let mut unused = store.trees().into_iter().filter(|tree| !mounted.contains(tree) && !stays(&store, *tree));
             unused.try_for_each(|tree| store.remove_tree(tree))?;
             clean(&store, now, &needed)
         };
@@ -376,6 +386,12 @@ fn may_replace(command: &library::Command) -> bool {
         | Ask(_)
         | Finish { .. } => false,
     }
+}
+
+/// Returns whether a folder is the input of a job, whose manifest hasn't expired yet. The user's next job usually needs most of it.
+fn is_recent_input(store: &Store, digest: Digest) -> bool {
+    let manifest = read_manifest(store, digest).and_then(|bytes| Manifest::parse(&bytes).ok());
+    manifest.and_then(|manifest| manifest.tree).is_some_and(|tree| !tree.files.is_empty())
 }
 
 fn read_manifest(store: &Store, digest: Digest) -> Option<Vec<u8>> {

@@ -47,7 +47,7 @@ impl Library {
                 self.check_input(input)?;
             }
             // Its uploads are complete, so their files may give way as soon as it has been deleted.
-            let references: Vec<_> = intent.library_references().chain(intent.input()).collect();
+            let references: Vec<_> = intent.library_references().chain(intent.inputs()).collect();
             let named = references.iter().filter_map(Folder::of);
             let uploaded = named.filter(|folder| folder.is_local() || is_imported(&folder.item));
             self.note_replaceable(uploaded.map(|folder| folder.manifest).collect()).await;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, io};
 use agent::Managers;
 use blob_store::{
     Store, StoreError,
-    manifest::{self, Attributes, FileName, ManifestError},
+    manifest::{self, Attributes, FileName},
 };
 use daemon_views::providers::partner_names;
 use futures::{Stream, StreamExt as _};
@@ -13,7 +13,7 @@ use kernel::{Digest, Time};
 use library::{Command, Folder, Held};
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, JOB_INPUT, Reference, RevisionName, Target},
+    library::{Blob, ItemName, Reference, RevisionName, Target},
     user::UserName,
 };
 use tokio::sync::mpsc;
@@ -139,55 +139,19 @@ impl Library {
         Ok(reference)
     }
 
-    /// Stores the input of a job, whose files are blobs already, and returns its reference. It stays for an hour, and while a job
-    /// needs it.
-    ///
-    /// # Errors
-    /// If a file is missing or has an invalid name.
-    pub async fn publish_input(&self, files: Vec<PublishedFile>) -> Result<Reference, Refusal> {
-        // Workers read an input's archives themselves, so it must not become a packed folder.
-        if files.len() > manifest::MAX_FILES {
-            return Err(malformed(ManifestError::TooManyFiles(files.len()).to_string()));
-        }
-        let contents = FolderContents { files, ..FolderContents::default() };
-        let manifest = self.store_manifest(contents).await?.first().ok_or(Code::Unavailable)?.digest;
-        Ok(Reference { item: JOB_INPUT.parse()?, target: Target::Manifest(manifest) })
-    }
-
-    /// Returns the files of a job's input, by name.
-    ///
-    /// # Errors
-    /// If the input is not stored here.
-    pub async fn input_files(&self, input: &Reference) -> Result<BTreeMap<String, Digest>, Refusal> {
-        let digest = input.manifest().ok_or_else(|| malformed(format!("{input} is not the input of a job")))?;
-        let files = self.manifest_of(&input.item, digest).await?.files().into_iter();
-        Ok(files.map(|(name, digest)| (name.as_str().to_owned(), digest)).collect())
-    }
-
-    /// Returns the job input `new`, in which the files with the `kept` names are those of `old`.
-    ///
-    /// # Errors
-    /// If one of the inputs is not stored here.
-    pub async fn merge_inputs(&self, new: &Reference, old: &Reference, kept: &[&str]) -> Result<Reference, Refusal> {
-        let mut files = Vec::new();
-        for (input, is_old) in [(new, false), (old, true)] {
-            for (name, digest) in self.input_files(input).await? {
-                if kept.contains(&name.as_str()) == is_old {
-                    files.push(PublishedFile { name, digest });
-                }
-            }
-        }
-        self.publish_input(files).await
-    }
-
-    /// Stores the manifest of these files. Returns it and all blobs that it names.
-    async fn store_manifest(&self, contents: FolderContents) -> Result<Vec<Blob>, Refusal> {
-        let FolderContents { files, archives, attributes } = contents;
+    /// Returns the blob of each file, and keeps it for another hour.
+    pub(super) fn find_files(&self, files: Vec<PublishedFile>) -> Result<Vec<(String, blob_store::Blob)>, Refusal> {
         let find = |PublishedFile { name, digest }| match self.touch(digest) {
             Some(size) => Ok((name, blob_store::Blob { digest, size })),
             None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' hasn't been uploaded"))),
         };
-        let named = by_name(files.into_iter().map(find).collect::<Result<Vec<_>, _>>()?)?;
+        files.into_iter().map(find).collect()
+    }
+
+    /// Stores the manifest of these files. Returns it and all blobs that it names.
+    pub(super) async fn store_manifest(&self, contents: FolderContents) -> Result<Vec<Blob>, Refusal> {
+        let FolderContents { files, archives, attributes } = contents;
+        let named = by_name(self.find_files(files)?)?;
         let mut packed = Vec::new();
         for digest in archives {
             let Some(size) = self.touch(digest) else {
@@ -266,7 +230,7 @@ fn add_small(store: &Store, bytes: &[u8], now: Time) -> Result<blob_store::Blob,
 }
 
 /// Parses the names of files, which must differ.
-fn by_name(files: Vec<(String, blob_store::Blob)>) -> Result<BTreeMap<FileName, blob_store::Blob>, Refusal> {
+pub(super) fn by_name(files: Vec<(String, blob_store::Blob)>) -> Result<BTreeMap<FileName, blob_store::Blob>, Refusal> {
     let mut named = BTreeMap::new();
     for (name, blob) in files {
         let file = name.parse::<FileName>().map_err(|error| malformed(error.to_string()))?;
@@ -277,7 +241,7 @@ fn by_name(files: Vec<(String, blob_store::Blob)>) -> Result<BTreeMap<FileName, 
     Ok(named)
 }
 
-fn malformed(text: String) -> Refusal {
+pub(super) fn malformed(text: String) -> Refusal {
     Refusal::new(Code::Malformed, text)
 }
 

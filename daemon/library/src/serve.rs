@@ -437,10 +437,12 @@ fn decide_terms(
     Some(Decision::Terms { folder, offer, replica, missing })
 }
 
-/// Returns `None` unless the provider's workload mounts this version of a local folder. The packs of a published manifest could be
+/// Returns `None` unless the provider's workload mounts this local folder or input. The packs of a published manifest could be
 /// anybody's blobs.
 fn tree_transfer(managers: &Managers, contract: ContractId, workload: &str, folder: &Folder) -> Option<TransferId> {
-    folder.item.local_folder()?;
+    if !folder.is_local() {
+        return None;
+    }
     let deployment = managers.vfabric.borrower().deployment_at(Placement::Remote(contract), workload)?;
     deployment.library_references().iter().find(|reference| Folder::of(reference).as_ref() == Some(folder))?;
     Some((managers.contract.contract(&contract)?.flavour, folder.manifest))

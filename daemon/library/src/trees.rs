@@ -1,13 +1,17 @@
-//! Stores the local folders that workloads mount as *trees*, and reads them for providers.
+//! Stores local folders as *trees*, and reads them for providers.
 //!
 //! A version only refers to the packs of the same user's folder with the same name. Providers never get a pack, which may still have
 //! files that the user has removed since.
 
-use std::{collections::VecDeque, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    ops::Range,
+    sync::Arc,
+};
 
 use agent::Managers;
 use blob_store::{NewTree, StoredTree, manifest::TreeLayers};
-use daemon_schema::{TreeBase, TreeBody};
+use daemon_schema::{TreeBase, TreeBaseBody, TreeBody};
 use kernel::Digest;
 use library::Folder;
 use parking_lot::Mutex;
@@ -31,20 +35,20 @@ impl Library {
     ///
     /// # Errors
     /// If the name is invalid.
-    pub async fn tree_base(&self, user: Option<UserName>, name: &str) -> Result<TreeBase, Refusal> {
-        let (item, salt) = self.tree_item(user, name).await?;
+    pub async fn tree_base(&self, user: Option<UserName>, body: &TreeBaseBody) -> Result<TreeBase, Refusal> {
+        let (item, salt) = self.tree_item(user, &body.name).await?;
         let query = move |managers: &Managers, _| {
             let own = managers.library.folders().kept().filter(|kept| kept.borrower.is_none());
             let used = managers.orchestrator.library_references().filter_map(|reference| Folder::of(&reference));
             let mut known = own.map(|kept| kept.folder.clone()).chain(used);
             known.find(|folder| folder.item == item).map(|folder| folder.manifest)
         };
-        let manifest = self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?;
+        let manifest = self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?.or(body.last_input);
         let layers = match manifest {
             Some(manifest) => self.whole_tree(user, manifest).await.ok(),
             None => None,
         };
-        let index = layers.map(|layers| layers.index.digest);
+        let index = layers.map(|layers| layers.folder_index().digest);
         Ok(TreeBase { salt, manifest: manifest.filter(|_| index.is_some()), index })
     }
 
@@ -53,29 +57,54 @@ impl Library {
     /// # Errors
     /// `NotFound` if the base or an upload is gone.
     pub async fn store_tree(&self, user: Option<UserName>, body: TreeBody) -> Result<Reference, Refusal> {
-        let TreeBody { name, base, changes, packs } = body;
-        let (item, salt) = self.tree_item(user, &name).await?;
-        let mut layers = None;
-        if let Some(base) = base {
-            let found = self.whole_tree(user, base).await?;
-            found.blobs().map(|blob| blob.digest).chain([base]).for_each(|digest| _ = self.touch(digest));
-            layers = Some(found);
-        }
-        let manifest = match (changes, base) {
-            (Some(changes), _) => self.add_tree(user, NewTree { base: layers, changes, packs, salt: salt.0 }).await?,
-            (None, Some(base)) => base,
-            (None, None) => return Err(Refusal::new(Code::Malformed, "a folder needs a base or changes")),
-        };
+        let (item, salt) = self.tree_item(user, &body.name).await?;
+        let unchanged = body.base.filter(|_| body.changes.is_none());
+        let (new, spare) = self.check_upload(user, body).await?;
+        let store = self.0.store.clone();
+        let now = self.0.clock.read();
+        let manifest = on_disk(move || unchanged.map_or_else(|| store.add_tree(new, &salt.0, now), Ok)).await?;
         let reference = Reference { item: item.clone(), target: Target::Manifest(manifest) };
         self.give_manifest(user, &reference).await?;
         self.keep_folder(Folder { item, manifest }, None).await;
-
-        // What only the base or the upload needed may give way.
-        let mut spare = self.blobs_behind(base.into_iter().collect()).await?;
-        spare.extend(changes);
-        let needed = self.blobs_behind(vec![manifest]).await?;
-        self.0.store.note_replaced(spare.difference(&needed));
+        self.note_spare(spare, Some(manifest)).await?;
         Ok(reference)
+    }
+
+    /// Checks that a user has all blobs of an upload, and makes room for its index. Also returns these blobs.
+    pub(super) async fn check_upload(
+        &self,
+        user: Option<UserName>,
+        TreeBody { base, changes, packs, .. }: TreeBody,
+    ) -> Result<(NewTree, BTreeSet<Digest>), Refusal> {
+        if base.is_none() && changes.is_none() {
+            return Err(Refusal::new(Code::Malformed, "a folder needs a base or changes"));
+        }
+        let mut blobs: BTreeSet<_> = packs.iter().copied().chain(changes).collect();
+        self.check_access(user, blobs.clone()).await?;
+        let mut layers = None;
+        if let Some(base) = base {
+            let found = self.whole_tree(user, base).await?;
+            blobs.extend(found.blobs().map(|blob| blob.digest).chain([base]));
+            layers = Some(found);
+        }
+        blobs.iter().for_each(|digest| _ = self.touch(*digest));
+        if let Some(changes) = changes {
+            // The new index is about as long as the old one and the changes together.
+            let index = layers.as_ref().map_or(0, |base| base.index.size);
+            self.make_room_now(index + self.0.store.size(changes).unwrap_or(0)).await;
+        }
+        Ok((NewTree { base: layers, changes, packs }, blobs))
+    }
+
+    /// Lets those of some blobs give way that a new manifest doesn't need.
+    pub(super) async fn note_spare(&self, blobs: BTreeSet<Digest>, manifest: Option<Digest>) -> Result<(), Refusal> {
+        let needed = self.blobs_behind(manifest.into_iter().collect()).await?;
+        self.0.store.note_replaced(blobs.difference(&needed));
+        Ok(())
+    }
+
+    pub(super) async fn salt_of(&self, user: Option<UserName>, name: &str) -> Result<tree::Salt, Refusal> {
+        Ok(self.tree_item(user, name).await?.1.0)
     }
 
     /// Returns some bytes of a tree.
@@ -96,16 +125,6 @@ impl Library {
             TreePart::Content => store.read_content(&tree, &ranges),
         })
         .await
-    }
-
-    async fn add_tree(&self, user: Option<UserName>, new: NewTree) -> Result<Digest, Refusal> {
-        self.check_access(user, new.packs.iter().copied().chain([new.changes]).collect()).await?;
-        // The new index is about as long as the old one and the changes together.
-        let index = new.base.as_ref().map_or(0, |base| base.index.size);
-        self.make_room_now(index + self.0.store.size(new.changes).unwrap_or(0)).await;
-        let store = self.0.store.clone();
-        let now = self.0.clock.read();
-        on_disk(move || store.add_tree(new, now)).await
     }
 
     async fn open_tree(&self, manifest: Digest) -> Result<Arc<StoredTree>, Refusal> {
@@ -133,7 +152,7 @@ impl Library {
     }
 
     /// Returns the layers of a user's tree, if they are all here and undamaged.
-    async fn whole_tree(&self, user: Option<UserName>, manifest: Digest) -> Result<TreeLayers, Refusal> {
+    pub(super) async fn whole_tree(&self, user: Option<UserName>, manifest: Digest) -> Result<TreeLayers, Refusal> {
         self.check_manifest(user, manifest).await?;
         let layers = self.tree_layers(manifest).await?;
         let store = self.0.store.clone();

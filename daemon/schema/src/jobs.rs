@@ -306,6 +306,9 @@ pub struct InputBody {
     /// The job's input files, which must already have been uploaded. Files whose names end in `.tar` contain the
     /// working folder, and `values.json` contains the tasks' parameter values.
     pub files: Vec<LibraryFile>,
+    /// The working folder in the internal format of the command line, instead of archives.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<crate::TreeBody>,
 }
 
 /// The stored input of a job.

@@ -143,10 +143,12 @@ pub struct FolderBody {
 
 /// The body of `POST /v1/library/trees/base`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TreeBaseBody {
     /// The folder's name.
     pub name: String,
+    /// For the working folder of a job: the manifest of the last input that had it.
+    pub last_input: Option<Digest>,
 }
 
 /// The response to `POST /v1/library/trees/base`.

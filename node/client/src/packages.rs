@@ -263,7 +263,7 @@ async fn store(client: &Client, installation: &Installation) -> anyhow::Result<S
         files.sort_by(|one, other| one.name.cmp(&other.name));
         files.dedup_by(|next, first| next.name == first.name);
     }
-    let stored = trees::store(client, &name, files, "packing the packages").await?;
+    let stored = trees::store(client, &name, files, trees::Role::Mount, "packing the packages").await?;
     if installation.built.is_none() {
         fs::write(&note, stored.index.to_string()).with_context(|| format!("cannot write {}", note.display()))?;
     }

@@ -1,6 +1,6 @@
 //! Stores local files in the library, for the input of a job, a mount or a published revision.
 //!
-//! A mount becomes a *tree*, of which only the changed chunks travel. The other files are divided into *parts*, each of which is one
+//! A mount or a working folder becomes a *tree*, of which only the changed chunks are sent. Scattered and published files are divided into *parts*, each of which is one
 //! blob. A changed file changes one part, and the node and its providers have the others from before.
 //!
 //! | file | purpose |

@@ -92,6 +92,7 @@ impl Batch {
             }
             worker.input = input;
             worker.has_earlier_results = false;
+            worker.own_input = None;
             worker.commit = commit;
         }
         for component in intent.workloads.iter_mut().filter(|component| component.tasks.is_some()) {

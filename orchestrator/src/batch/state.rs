@@ -389,6 +389,9 @@ impl Batch {
     }
 
     pub(super) fn note_job_end(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, at: Time, status: Status) {
+        if status == Status::Succeeded {
+            self.release_earlier_results(cx, set);
+        }
         self.end = Some((at, status));
         self.stopping = None;
         self.earlier = None;

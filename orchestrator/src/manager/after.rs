@@ -16,6 +16,9 @@ use crate::{
     messages::Effect,
 };
 
+/// The most earlier jobs that a status names.
+const MAX_NAMED: usize = 3;
+
 impl Manager {
     /// Refuses an intent whose job could never get the results of its earlier jobs.
     pub(super) fn check_earlier_jobs(&self, intent: &Intent) -> Result<(), Refusal> {
@@ -31,7 +34,8 @@ impl Manager {
         }
         if self.earlier_jobs(intent).len() > MAX_EARLIER_JOBS {
             let text = format!(
-                "the job would get the results of more than {MAX_EARLIER_JOBS} earlier jobs: fetch and delete the oldest"
+                "the job would get the results of more than {MAX_EARLIER_JOBS} earlier jobs: submit it when the oldest \
+                 have succeeded, and you have fetched and deleted them"
             );
             return Err(Refusal::new(Code::Malformed, text));
         }
@@ -113,14 +117,17 @@ impl Manager {
                     ));
                 }
                 Some(JobStage::Unexamined | JobStage::Waiting | JobStage::Running | JobStage::Deleted) | None => {
-                    pending.push(self.unambiguous_name(job));
+                    pending.push(*job);
                 }
             }
         }
         if pending.is_empty() {
             return EarlierJobs::Succeeded(jobs.iter().map(|job| job.set.id()).collect());
         }
-        EarlierJobs::Pending(format!("waiting for {} to succeed", pending.join(" and ")))
+        // A long chain would fill the screen.
+        let named = pending.iter().take(MAX_NAMED).map(|job| self.unambiguous_name(job));
+        let others = (pending.len() > MAX_NAMED).then(|| format!("{} more", pending.len() - MAX_NAMED));
+        EarlierJobs::Pending(format!("waiting for {} to succeed", Vec::from_iter(named.chain(others)).join(" and ")))
     }
 
     /// Returns the name of a job, or its id if a newer intent has taken the name.

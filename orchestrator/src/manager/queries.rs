@@ -367,14 +367,14 @@ impl Manager {
     /// Returns the references of all intents to the library.
     pub fn library_references(&self) -> impl Iterator<Item = Reference> {
         // Even a job that has succeeded needs its input again if a stored result is lost.
-        let inputs = self.intents.values().filter_map(|state| state.intent().input());
+        let inputs = self.intents.values().flat_map(|state| state.intent().inputs());
         self.intents.values().flat_map(IntentState::versions).flat_map(Intent::library_references).chain(inputs)
     }
 
     /// Returns the same references, each with its intent and the time of its submission.
     pub fn library_users(&self) -> impl Iterator<Item = (&Intent, Time, Reference)> {
         self.intents.values().flat_map(|state| {
-            let references = state.versions().flat_map(Intent::library_references).chain(state.intent().input());
+            let references = state.versions().flat_map(Intent::library_references).chain(state.intent().inputs());
             references.map(|reference| (state.intent(), state.set.timeline.arrived(), reference))
         })
     }

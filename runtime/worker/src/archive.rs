@@ -7,17 +7,13 @@ use std::{
     fs::File,
     io::{self, BufReader, BufWriter, Read, Take, Write},
     path::Path,
-    sync::Arc,
 };
 
 use ::archive::BLOCK;
 use kernel::Digest;
 use sha2::{Digest as _, Sha256};
 use tar::Builder;
-use tree::{
-    Entry, Kind, Packer, Sink,
-    tar_file::{self, LARGE_FILE},
-};
+use tree::{Entry, Kind, Packer, Sink, tar_file::LARGE_FILE};
 
 use crate::messages::Packed;
 
@@ -45,14 +41,6 @@ pub(crate) enum Purpose {
     Input {
         keeps_hard_links: bool,
     },
-}
-
-/// A part of a file.
-#[derive(Debug, Clone)]
-pub(crate) struct Extent {
-    pub(crate) file: Arc<Path>,
-    pub(crate) offset: u64,
-    pub(crate) size: u64,
 }
 
 /// Passes bytes on, and computes their digest.
@@ -207,26 +195,6 @@ pub(crate) fn unpack(archive: File, into: &Path) -> io::Result<()> {
     let read = ::archive::read(BufReader::with_capacity(256 << 10, archive), |entry| Ok(to.write(entry)?));
     read.map_err(|error: Box<dyn Error + Send + Sync>| error.downcast().map_or_else(io::Error::other, |error| *error))?;
     to.finish()
-}
-
-/// Unpacks archives of input files. Large files are cloned if the file system allows it.
-pub(crate) fn unpack_input(archives: &[impl AsRef<Path>], into: &Path) -> io::Result<()> {
-    let mut to = Sink::exact(into)?;
-    archives.iter().try_for_each(|archive| tar_file::unpack(archive.as_ref(), &mut to))?;
-    to.finish()
-}
-
-/// Returns the entries of some archives, and where each has its contents.
-pub(crate) fn members(archives: &[impl AsRef<Path>]) -> io::Result<Vec<(Entry, Extent)>> {
-    let mut found = Vec::new();
-    for archive in archives {
-        let file = Arc::<Path>::from(archive.as_ref());
-        for member in tar_file::members(&file)? {
-            let extent = Extent { file: Arc::clone(&file), offset: member.offset, size: member.entry.size };
-            found.push((member.entry, extent));
-        }
-    }
-    Ok(found)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{archive::Extent, family::Family, ipc, result::name_some, snapshot::Snapshot};
+use crate::{family::Family, input::Extent, ipc, result::name_some, snapshot::Snapshot};
 
 /// The most bytes for copies of files from the image, and again for those from the setup. The input needs no copies.
 const MAX_COPIES: u64 = 64 << 20;

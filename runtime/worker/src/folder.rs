@@ -22,12 +22,11 @@ use serde::{Deserialize, Serialize};
 use tree::Kind;
 
 use crate::{
-    archive::{self, Extent},
     clock,
+    input::{self, Extent},
     listing::{self, Listing, Stamp, add, contents, everything},
     originals::Originals,
     sqlite, sudo,
-    values::ARCHIVE_ENDING,
 };
 
 /// What a task has left in the wanted parts of the working folder.
@@ -62,7 +61,8 @@ pub(crate) type InputVersion = (u64, Option<Digest>);
 /// What another process needs to tell which input files a task has replaced.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Origins {
-    archives: Vec<PathBuf>,
+    #[serde(rename = "archives")]
+    sources: Vec<PathBuf>,
     unseen: Vec<OsString>,
 }
 
@@ -145,8 +145,8 @@ impl Wanted {
 #[derive(Clone)]
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
-    archives: Vec<PathBuf>,
-    /// The scattered files of the running task, whose archive is the last one.
+    sources: Vec<PathBuf>,
+    /// The scattered files of the running task, whose archive is the last source.
     own: Option<Vec<PathBuf>>,
     wanted: Vec<Wanted>,
     /// The folders that exist when a task starts.
@@ -171,25 +171,23 @@ pub(crate) struct Folder {
 impl Folder {
     /// Unpacks the input into a new folder; `None` if the job has no files, and runs in the folder of its image.
     pub(crate) fn create(path: PathBuf, input: &Path, out: &[String], command: &[String]) -> io::Result<Option<Self>> {
-        let files = fs::read_dir(input).into_iter().flatten().flatten().map(|entry| entry.path());
-        let mut archives: Vec<_> = files.filter(|file| file.to_string_lossy().ends_with(ARCHIVE_ENDING)).collect();
-        if archives.is_empty() && out.is_empty() {
+        let sources = input::sources(input);
+        if sources.is_empty() && out.is_empty() {
             return Ok(None);
         }
         empty(&path)?;
-        archives.sort();
-        archive::unpack_input(&archives, &path)?;
-        let folder = Self { archives, ..Self::unlisted(path, out, command) };
+        input::unpack(&sources, &path)?;
+        let folder = Self { sources, ..Self::unlisted(path, out, command) };
         Ok(Some(Self { unpacked: contents(&folder.path), ..folder }))
     }
 
     /// Opens the folder that a killed worker has left. Files count as written unless they have one of these fingerprints.
     pub(crate) fn reopen(path: PathBuf, out: &[String], fingerprints: Vec<u64>, origins: Origins) -> Self {
         let fingerprints = BTreeSet::from_iter(fingerprints);
-        let mut folder = Self { archives: origins.archives, ..Self::unlisted(path, out, &[]) };
+        let mut folder = Self { sources: origins.sources, ..Self::unlisted(path, out, &[]) };
         folder.originals.lock().unseen.extend(origins.unseen.into_iter().map(PathBuf::from));
         // Only the kinds and sizes of the input's files are still known.
-        let members = archive::members(&folder.archives).unwrap_or_default();
+        let members = input::members(&folder.sources).unwrap_or_default();
         folder.unpacked = members.into_iter().map(|(entry, _)| (entry.path.clone(), Stamp::of_kind(&entry))).collect();
         folder.before = folder.list(&everything());
         folder.before.retain(|name, stamp| fingerprints.contains(&fingerprint((name, stamp))));
@@ -200,7 +198,7 @@ impl Folder {
 
     pub(crate) fn origins(&self) -> Origins {
         let unseen = self.originals.lock().unseen.iter().chain(&self.gone_since_setup).map(OsString::from).collect();
-        Origins { archives: self.archives.clone(), unseen }
+        Origins { sources: self.sources.clone(), unseen }
     }
 
     fn unlisted(path: PathBuf, out: &[String], command: &[String]) -> Self {
@@ -210,7 +208,7 @@ impl Folder {
         let created = created.into_iter().flatten().collect();
         Self {
             path,
-            archives: Vec::new(),
+            sources: Vec::new(),
             own: None,
             wanted,
             created,
@@ -231,21 +229,21 @@ impl Folder {
         kept.map(fingerprint).collect()
     }
 
-    /// Returns where the archives of the input have each file.
+    /// Returns where the input has each file.
     pub(crate) fn input(&self) -> io::Result<BTreeMap<OsString, Extent>> {
-        let mut members = archive::members(&self.archives)?;
+        let mut members = input::members(&self.sources)?;
         members.retain(|(entry, _)| matches!(entry.kind, Kind::File | Kind::HardLink(_)));
         Ok(members.into_iter().map(|(entry, extent)| (self.path.join(entry.path).into(), extent)).collect())
     }
 
     /// Adds scattered files to the input, until the folder is cleared.
     fn add_own(&mut self, archive: &Path) -> io::Result<()> {
-        let names: Vec<_> = archive::members(&[archive])?.into_iter().map(|(entry, _)| entry.path).collect();
+        let names: Vec<_> = input::members(&[archive])?.into_iter().map(|(entry, _)| entry.path).collect();
         self.added.extend(names.iter().map(|name| first_missing(&self.path, name).to_owned()));
         let names = self.own.insert(names);
-        self.archives.push(archive.to_owned());
+        self.sources.push(archive.to_owned());
         self.originals = Arc::default();
-        archive::unpack_input(&[archive], &self.path)?;
+        input::unpack(&[archive], &self.path)?;
         for name in &*names {
             let stamp = listing::stamp(&self.path.join(name)).ok_or(io::ErrorKind::NotFound)?;
             for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
@@ -317,7 +315,7 @@ impl Folder {
     fn original(&self, name: &Path) -> Option<(&Stamp, Option<Digest>)> {
         let stamp = self.unpacked.get(name).filter(|stamp| stamp.modified.is_some())?;
         let mut originals = self.originals.lock();
-        (!originals.unseen.contains(name)).then(|| (stamp, originals.digest(&self.archives, name).ok()))
+        (!originals.unseen.contains(name)).then(|| (stamp, originals.digest(&self.sources, name).ok()))
     }
 
     pub(crate) fn input_version(&self, name: &Path) -> Option<InputVersion> {
@@ -473,7 +471,7 @@ impl Folder {
     /// Removes the new ones of these files, once they are packed, and the task's scattered files.
     pub(crate) fn clear(&mut self, written: &Written) {
         if let Some(names) = self.own.take() {
-            self.archives.pop();
+            self.sources.pop();
             for name in names {
                 for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
                     listing.remove(&name);

@@ -12,6 +12,7 @@
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
 //! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
+//! | `input.rs` | the files of the job's input |
 //! | `supplies.rs` | the input files that only single tasks get |
 //! | `originals.rs` | the digests of the input files that a task has changed |
 //! | `pause.rs`, `sqlite.rs` | pausing a task while its checkpoint is copied; databases that can be copied while they are open |
@@ -46,6 +47,7 @@ mod diagnosis;
 mod entering;
 mod family;
 mod folder;
+mod input;
 mod ipc;
 mod journal;
 mod kernel_files;

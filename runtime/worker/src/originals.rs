@@ -12,9 +12,12 @@ use std::{
 use kernel::Digest;
 use tree::Kind;
 
-use crate::archive::{self, Extent, Hashing};
+use crate::{
+    archive::Hashing,
+    input::{self, Extent},
+};
 
-/// Reads each file from the input's archives at most once, and only when a task has changed it.
+/// Reads each file from the input at most once, and only when a task has changed it.
 #[derive(Default)]
 pub(crate) struct Originals {
     extents: BTreeMap<OsString, Extent>,
@@ -26,9 +29,9 @@ pub(crate) struct Originals {
 }
 
 impl Originals {
-    pub(crate) fn digest(&mut self, archives: &[PathBuf], name: &Path) -> io::Result<Digest> {
+    pub(crate) fn digest(&mut self, sources: &[PathBuf], name: &Path) -> io::Result<Digest> {
         if !self.is_indexed {
-            for (entry, extent) in archive::members(archives)? {
+            for (entry, extent) in input::members(sources)? {
                 if let Kind::Symlink(target) = entry.kind {
                     self.digests.insert(entry.path, Digest::of(target.as_os_str().as_encoded_bytes()));
                 } else if entry.kind != Kind::Folder {

@@ -15,7 +15,7 @@ use std::{
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, futimens, utimensat};
 use system::files::Stamp;
 
-use crate::{archive::Extent, folder, sudo};
+use crate::{folder, input::Extent, sudo};
 
 /// The longest tick of the clock with which Linux stamps files.
 const TICK: Duration = Duration::from_millis(11);

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
-    fs::{self, File},
+    fs::File,
     io,
     path::PathBuf,
     sync::Arc,
@@ -130,13 +130,7 @@ impl Shared {
             folder: None,
             done: results.iter().filter_map(ended).collect(),
             bytes: results.iter().map(size).sum(),
-            input_bytes: fs::read_dir(&settings.input)
-                .into_iter()
-                .flatten()
-                .flatten()
-                .flat_map(|file| file.metadata())
-                .map(|file| file.len())
-                .sum(),
+            input_bytes: crate::input::size(&settings.input),
             results,
             reported: 0,
             transfers: 0,

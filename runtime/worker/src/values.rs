@@ -6,13 +6,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-
-/// The name of the file with the values, as JSON.
-pub const VALUES_FILE: &str = "values.json";
-/// The name of the file that each task gets as its standard input.
-pub const STDIN_FILE: &str = "stdin";
-/// The ending of the archives.
-pub const ARCHIVE_ENDING: &str = ".tar";
+pub use tree::input::{ARCHIVE_ENDING, STDIN as STDIN_FILE, VALUES as VALUES_FILE};
 
 /// Lists of values. There is a task for each combination; the last list changes fastest.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

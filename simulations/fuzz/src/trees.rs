@@ -15,7 +15,8 @@ pub(crate) fn changes(bytes: &[u8]) {
     let Ok((index, extents)) = applied else { return };
     let outline = Outline::decode(&Outline::of(&index).encode()).unwrap();
     assert_eq!(outline.assemble(&base, index.as_bytes().to_vec()).unwrap(), index);
-    if let Some(repacking) = extents.repack(&[1 << 20, 100], true).ok().filter(|_| index.content() > 0) {
+    if let Some(repacking) = extents.repack(&[1 << 20, 100], tree::Moving::Sparse).ok().filter(|_| index.content() > 0)
+    {
         let located = repacking.extents.locate(0..index.content()).unwrap();
         assert_eq!(located.map(|extent| extent.length).sum::<u64>(), index.content());
     }
@@ -33,7 +34,7 @@ pub(crate) fn updates(bytes: &[u8]) {
         let Ok(index) = Index::decode(version.to_vec()).map(Arc::new) else { continue };
         let updated = update(&folder, &base, Arc::clone(&index));
         let found = Index::scan(&folder, &Index::default()).unwrap();
-        assert!(updated.is_err() || found.entries() == index.entries());
+        assert!(updated.is_err() || found.entry_count() == index.entry_count());
         base = if updated.is_ok() { index } else { found.into() };
         assert_eq!(fs::read_dir(&parent).unwrap().count(), 1);
     }

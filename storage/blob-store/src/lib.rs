@@ -19,6 +19,7 @@
 //! | OCI manifests | `manifest.rs` |
 //! | folders of files for workloads | `tree.rs`, `unpacking.rs`, `linking.rs` |
 //! | the trees that users mount, and their folders | `packs.rs`, `version.rs` |
+//! | `inputs.rs` | the input of a job, as a tree |
 
 mod arriving;
 mod check;
@@ -27,6 +28,7 @@ mod copy;
 mod error;
 mod folders;
 mod guests;
+mod inputs;
 mod linking;
 pub mod manifest;
 mod packs;
@@ -50,6 +52,7 @@ pub use clean::Cleaned;
 pub use copy::Copy;
 pub use error::{DiskError, StoreError};
 pub use folders::BLOBS;
+pub use inputs::NewInput;
 pub use manifest::Blob;
 pub use packs::{NewTree, StoredTree};
 pub use pieces::Piece;

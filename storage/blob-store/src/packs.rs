@@ -1,18 +1,19 @@
 //! Stores each version of a tree as its changes to an earlier one, and reads its content from its packs.
 
 use std::{
+    collections::BTreeMap,
     fs::File,
     io::{self, Read},
     ops::Range,
     os::unix::fs::FileExt as _,
 };
 
-use ::tree::{Changes, Extent, Extents, Index, Outline, Repacking, Salt};
+use ::tree::{Changes, Extent, Extents, Index, Moving, Outline, Repacking, Salt};
 use kernel::{Digest, Time};
 
 use crate::{Blob, Store, StoreError, error::During as _, manifest::TreeLayers};
 
-const READ: &str = "read a stored folder";
+pub(crate) const READ: &str = "read a stored folder";
 
 /// A tree whose content can be read.
 pub struct StoredTree {
@@ -23,9 +24,17 @@ pub struct StoredTree {
 /// The blobs from which the next version of a tree is made.
 pub struct NewTree {
     pub base: Option<TreeLayers>,
-    pub changes: Digest,
+    /// `None` if it is the same as its base.
+    pub changes: Option<Digest>,
     pub packs: Vec<Digest>,
-    pub salt: Salt,
+}
+
+/// A tree whose index is in memory.
+#[derive(Default)]
+pub(crate) struct Contents {
+    pub(crate) index: Index,
+    pub(crate) extents: Extents,
+    pub(crate) packs: Vec<Blob>,
 }
 
 /// The bytes of some extents, one after the other.
@@ -39,36 +48,55 @@ struct Joined<'a> {
 
 impl Store {
     /// Stores a version of a tree, and returns the digest of its manifest.
-    pub fn add_tree(&self, NewTree { base, changes, packs, salt }: NewTree, now: Time) -> Result<Digest, StoreError> {
-        let find = |digest| self.size(digest).map(|size| Blob { digest, size }).ok_or(StoreError::UnknownBlob(digest));
-        let mut all_packs = Vec::new();
-        let mut base_index = Index::default();
-        let mut base_extents = Extents::default();
-        if let Some(base) = base {
-            base_index = Index::decode(self.read_whole(base.index)?).map_err(invalid)?;
-            base_extents = Extents::decode(&self.read_whole(base.extents)?).map_err(invalid)?;
-            all_packs = base.packs;
-        }
-        let changes = Changes::decode(self.read_whole(find(changes)?)?).map_err(invalid)?;
-        let (index, extents) = changes.apply(&base_index, &base_extents, all_packs.len() as u32).map_err(invalid)?;
-        drop(base_index);
-        for digest in packs {
-            all_packs.push(find(digest)?);
-        }
+    pub fn add_tree(&self, new: NewTree, salt: &Salt, now: Time) -> Result<Digest, StoreError> {
+        self.add_manifest(&self.add_contents(&self.contents_of(new)?, Moving::Sparse, salt, now)?, now)
+    }
 
-        let (packs, extents) = match self.repack(&extents, &all_packs, true, &salt, now) {
-            Err(error) if error.is_full() => self.repack(&extents, &all_packs, false, &salt, now)?,
+    pub(crate) fn contents_of(&self, NewTree { base, changes, packs }: NewTree) -> Result<Contents, StoreError> {
+        let find = |digest| self.size(digest).map(|size| Blob { digest, size }).ok_or(StoreError::UnknownBlob(digest));
+        let mut contents = Contents::default();
+        if let Some(base) = base {
+            contents.index = Index::decode(self.read_whole(base.folder_index())?).map_err(invalid)?;
+            contents.extents = Extents::decode(&self.read_whole(base.extents)?).map_err(invalid)?;
+            contents.packs = base.packs;
+        }
+        if let Some(changes) = changes {
+            let changes = Changes::decode(self.read_whole(find(changes)?)?).map_err(invalid)?;
+            let applied = changes.apply(&contents.index, &contents.extents, contents.packs.len() as u32);
+            (contents.index, contents.extents) = applied.map_err(invalid)?;
+        }
+        for digest in packs {
+            contents.packs.push(find(digest)?);
+        }
+        Ok(contents)
+    }
+
+    /// Stores all blobs of a tree but its manifest.
+    pub(crate) fn add_contents(
+        &self,
+        Contents { index, extents, packs }: &Contents,
+        moving: Moving,
+        salt: &Salt,
+        now: Time,
+    ) -> Result<TreeLayers, StoreError> {
+        let (packs, extents) = match self.repack(extents, packs, moving, salt, now) {
+            Err(error) if error.is_full() => self.repack(extents, packs, Moving::Nothing, salt, now)?,
             repacked => repacked?,
         };
-        let outline = Outline::of(&index).encode();
-        let layers = TreeLayers {
-            outline: self.add(outline.as_slice(), now)?,
+        Ok(TreeLayers {
+            outline: self.add(Outline::of(index).encode().as_slice(), now)?,
             index: self.add(index.as_bytes(), now)?,
             extents: self.add(extents.encode().as_slice(), now)?,
             packs,
+            files: BTreeMap::new(),
             space: index.space(),
-        };
-        let built = layers.build(outline, &salt).map_err(|error| StoreError::Unpackable(error.to_string()))?;
+            series: Digest::of(salt),
+        })
+    }
+
+    pub(crate) fn add_manifest(&self, layers: &TreeLayers, now: Time) -> Result<Digest, StoreError> {
+        let built = layers.build(self.read_whole(layers.outline)?);
+        let built = built.map_err(|error| StoreError::Unpackable(error.to_string()))?;
         Ok(self.add(built.manifest.as_slice(), now)?.digest)
     }
 
@@ -113,24 +141,25 @@ impl Store {
         &self,
         extents: &Extents,
         packs: &[Blob],
-        may_move: bool,
+        moving: Moving,
         salt: &Salt,
         now: Time,
     ) -> Result<(Vec<Blob>, Extents), StoreError> {
         let sizes: Vec<_> = packs.iter().map(|pack| pack.size).collect();
-        let Repacking { kept, moved, extents } = extents.repack(&sizes, may_move).map_err(invalid)?;
+        let Repacking { kept, moved, mut extents } = extents.repack(&sizes, moving).map_err(invalid)?;
         let mut kept: Vec<_> = kept.into_iter().map(|number| packs[number]).collect();
         for pack in &kept {
             self.touch(pack.digest, now).ok_or(StoreError::UnknownBlob(pack.digest))?;
         }
-        if !moved.is_empty() {
+        for moved in moved {
             let added = self.add(salt.as_slice().chain(Joined::new(self, packs, moved)), now);
             kept.push(added.map_err(|error| match error {
                 StoreError::Source(source) => source.downcast().unwrap_or_else(StoreError::Source),
                 error => error,
             })?);
         }
-        Ok((kept, extents))
+        let packs = extents.renumber().into_iter().map(|number| kept[number]).collect();
+        Ok((packs, extents))
     }
 }
 
@@ -166,6 +195,6 @@ impl Read for Joined<'_> {
     }
 }
 
-fn invalid(error: io::Error) -> StoreError {
+pub(crate) fn invalid(error: io::Error) -> StoreError {
     StoreError::Unpackable(error.to_string())
 }

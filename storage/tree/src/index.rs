@@ -14,6 +14,7 @@ use std::{
     collections::BTreeMap,
     ffi::OsStr,
     io, iter,
+    ops::Range,
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
 };
@@ -121,8 +122,13 @@ impl Index {
         &self.bytes
     }
 
-    pub const fn entries(&self) -> usize {
+    pub const fn entry_count(&self) -> usize {
         self.entries
+    }
+
+    /// Returns its entries in order. A hard link has neither a size nor attributes.
+    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        self.items().map(|item| item.entry())
     }
 
     /// Returns the length of its content.
@@ -141,8 +147,19 @@ impl Index {
         same.filter(|item| item.kind == Type::File).map(|file| file.space()).sum()
     }
 
-    pub(crate) const fn chunks(&self) -> usize {
+    pub(crate) const fn chunk_count(&self) -> usize {
         self.chunks
+    }
+
+    /// Returns the digest of each chunk, and its range in the content.
+    pub(crate) fn chunks(&self) -> impl Iterator<Item = (&ChunkDigest, Range<u64>)> {
+        self.items().flat_map(|file| {
+            let end = file.end().content;
+            let size = chunk_size(file.size);
+            let ranges =
+                (file.place.content..end).step_by(size as usize).map(move |start| start..end.min(start + size));
+            file.digests.iter().zip(ranges)
+        })
     }
 
     pub(crate) fn items(&self) -> impl Iterator<Item = Item<'_>> {
@@ -213,6 +230,11 @@ impl PartialEq for Item<'_> {
 /// Returns the length of all chunks of a file but the last one.
 pub(crate) fn chunk_size(file: u64) -> u64 {
     file.div_ceil(FEW_CHUNKS).next_power_of_two().clamp(LEAST_CHUNK, MAX_CHUNK)
+}
+
+pub(crate) fn chunk_lengths(file: u64) -> impl Iterator<Item = u64> {
+    let chunk = chunk_size(file);
+    (0..file).step_by(chunk as usize).map(move |start| chunk.min(file - start))
 }
 
 pub(crate) fn digest_of(bytes: &[u8]) -> ChunkDigest {

@@ -13,11 +13,13 @@
 //! | `index.rs` | the entries of a version, with the digests of their chunks |
 //! | `packs.rs` | stores a version as its differences from an earlier one |
 //! | `update.rs` | turns a folder into another version |
+//! | `input.rs` | the names in the tree of a job |
 
 mod attributes;
 mod entry;
 pub mod holes;
 mod index;
+pub mod input;
 mod packs;
 mod root;
 mod sink;
@@ -32,7 +34,9 @@ pub use archive::Kind;
 pub use attributes::{Attributes, Extended};
 pub use entry::Entry;
 pub use index::{ChunkDigest, Index, Outline};
-pub use packs::{Changes, Extent, Extents, PackWriter, Packed, Repacking, Salt};
+pub use packs::{
+    Changes, Extent, Extents, Listing, Moving, PackWriter, Packed, Places, Repacking, Salt, implied_folders,
+};
 pub use root::{Root, open_folder};
 pub use sink::{MAX_DEPTH, Sink};
 pub use source::{HardLinks, Listed, Source, Walk};

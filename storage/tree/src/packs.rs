@@ -8,12 +8,14 @@
 //! ```
 
 mod changes;
+mod listing;
 mod writer;
 
-use std::{io, ops::Range};
+use std::{collections::BTreeMap, io, ops::Range};
 
 pub use self::{
     changes::Changes,
+    listing::{Listing, Places, implied_folders},
     writer::{PackWriter, Packed},
 };
 use crate::index::{invalid, take};
@@ -24,6 +26,8 @@ const SMALL_PACK: u64 = 1 << 20;
 const MAX_LARGE_PACKS: u64 = 12_000;
 /// Each version adds a small pack. This many are joined.
 const MAX_SMALL_PACKS: usize = 64;
+/// A new pack for moved content ends at this size, so that moving it again takes no longer.
+const MOVED_PACK: u64 = 16 << 20;
 
 pub type Salt = [u8; 32];
 
@@ -39,12 +43,22 @@ pub struct Extent {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Extents(Vec<(u64, Extent)>);
 
+/// The packs whose content moves to new ones. Small packs are also joined, if there are many.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Moving {
+    Nothing,
+    /// Those that are less than half used.
+    Sparse,
+    /// Those with any unused content.
+    Unused,
+}
+
 /// The packs that a tree should have.
 pub struct Repacking {
     /// The numbers of those that stay.
     pub kept: Vec<usize>,
-    /// What follows the salt in one further pack, unless it is empty.
-    pub moved: Vec<Extent>,
+    /// What follows the salt in each further pack.
+    pub moved: Vec<Vec<Extent>>,
     /// The content in these packs.
     pub extents: Extents,
 }
@@ -88,9 +102,8 @@ impl Extents {
         }))
     }
 
-    /// Drops the unused ones among packs of these sizes. If it `may_move`, it also empties those that are less than half used, and
-    /// small ones if there are many.
-    pub fn repack(&self, sizes: &[u64], may_move: bool) -> io::Result<Repacking> {
+    /// Drops the unused ones among packs of these sizes, and empties some others.
+    pub fn repack(&self, sizes: &[u64], moving: Moving) -> io::Result<Repacking> {
         let runs = self.runs();
         let mut used = vec![0; sizes.len()];
         for run in &runs {
@@ -101,17 +114,31 @@ impl Extents {
         let has_many_small = sizes.iter().filter(|size| **size < small).count() > MAX_SMALL_PACKS;
         let mut kept = Vec::new();
         for (pack, size) in sizes.iter().enumerate() {
-            let is_sparse = used[pack] < size.saturating_sub(size_of::<Salt>() as u64) / 2;
-            let is_moved = may_move && (is_sparse || has_many_small && *size < small);
+            let content = size.saturating_sub(size_of::<Salt>() as u64);
+            let is_joined = has_many_small && *size < small;
+            let is_moved = match moving {
+                Moving::Nothing => false,
+                Moving::Sparse => is_joined || used[pack] < content / 2,
+                Moving::Unused => is_joined || used[pack] < content,
+            };
             if used[pack] > 0 && !is_moved {
                 kept.push(pack);
             }
         }
 
         let moved: Vec<_> = runs.into_iter().filter(|run| kept.binary_search(&(run.pack as usize)).is_err()).collect();
-        let mut new_offsets = vec![size_of::<Salt>() as u64];
-        for (number, run) in moved.iter().enumerate() {
-            new_offsets.push(new_offsets[number] + run.length);
+        let mut new_packs: Vec<Vec<Extent>> = Vec::new();
+        let mut new_places = Vec::new();
+        let mut end = u64::MAX;
+        for run in &moved {
+            if end >= MOVED_PACK.max(small) {
+                new_packs.push(Vec::new());
+                end = size_of::<Salt>() as u64;
+            }
+            let number = new_packs.len() - 1;
+            new_packs[number].push(*run);
+            new_places.push((kept.len() + number, end));
+            end += run.length;
         }
         let mut extents = Self::default();
         for &(_, extent) in &self.0 {
@@ -119,12 +146,26 @@ impl Extents {
                 Ok(pack) => (pack, extent.offset),
                 Err(_) => {
                     let run = moved.partition_point(|run| (run.pack, run.end()) <= (extent.pack, extent.offset));
-                    (kept.len(), new_offsets[run] + (extent.offset - moved[run].offset))
+                    let (pack, offset) = new_places[run];
+                    (pack, offset + (extent.offset - moved[run].offset))
                 }
             };
             extents.push(Extent { pack: pack as u32, offset, length: extent.length })?;
         }
-        Ok(Repacking { kept, moved, extents })
+        Ok(Repacking { kept, moved: new_packs, extents })
+    }
+
+    /// Numbers the packs in the order of their first use, so that this doesn't depend on a tree's history. Returns their old numbers.
+    pub fn renumber(&mut self) -> Vec<usize> {
+        let mut order = Vec::new();
+        let mut numbers = BTreeMap::new();
+        for (_, extent) in &mut self.0 {
+            extent.pack = *numbers.entry(extent.pack).or_insert_with(|| {
+                order.push(extent.pack as usize);
+                order.len() as u32 - 1
+            });
+        }
+        order
     }
 
     /// Returns the used parts of the packs, in order, and each only once.

@@ -53,7 +53,7 @@ pub(crate) async fn store(state: State, Json(body): Json<FolderBody>) -> Answer<
 }
 
 pub(crate) async fn tree_base(state: State, Json(body): Json<TreeBaseBody>) -> Answer<TreeBase> {
-    Ok(axum::Json(state.library()?.tree_base(state.user(), &body.name).await?))
+    Ok(axum::Json(state.library()?.tree_base(state.user(), &body).await?))
 }
 
 pub(crate) async fn store_tree(state: State, Json(body): Json<TreeBody>) -> Answer<StoredFolder> {

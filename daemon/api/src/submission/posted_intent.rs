@@ -44,7 +44,7 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
         labs.check(&place.domains)?;
     }
     if let Some(library) = &state.0.library {
-        let references: Vec<_> = intent.library_references().chain(intent.input()).collect();
+        let references: Vec<_> = intent.library_references().chain(intent.inputs()).collect();
         for reference in references {
             library.check_reference(state.user(), reference).await?;
         }

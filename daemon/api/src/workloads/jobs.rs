@@ -61,7 +61,7 @@ pub(crate) async fn input(state: State, Json(body): Json<InputBody>) -> Answer<J
     let digests = body.files.iter().map(|file| file.digest).collect();
     library.check_access(state.user(), digests).await?;
     let files = body.files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
-    let reference = library.publish_input(files).await?;
+    let reference = library.publish_input(state.user(), files, body.folder).await?;
     library.give_manifest(state.user(), &reference).await?;
     Ok(axum::Json(JobInput { reference: reference.to_string() }))
 }
@@ -135,7 +135,7 @@ async fn retry_input(state: &State, id: IntentId, new: Option<String>) -> Result
     state.library()?.check_reference(state.user(), new.parse()?).await?;
     state.library()?.check_input(&new)?;
     let Some(old) = old else { return Ok(Some(new)) };
-    Ok(Some(state.library()?.merge_inputs(&new.parse()?, &old.parse()?, &daemon_jobs::TASK_FILES).await?.to_string()))
+    Ok(Some(state.library()?.merge_inputs(state.user(), &new.parse()?, &old.parse()?).await?.to_string()))
 }
 
 /// Returns the tasks whose results are missing, unless the check takes too long.

@@ -8,7 +8,7 @@ use std::{
 use worker::sqlite;
 
 /// What a job has written or deleted.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Replaced {
     /// Nothing that was at or below these paths stays.
     pub(super) trees: BTreeSet<PathBuf>,

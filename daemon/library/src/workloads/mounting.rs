@@ -19,7 +19,7 @@ use rear_proto::{
     library::{Blob, JOB_INPUT},
 };
 
-use super::{BorrowerChannel, Parts, Revision};
+use super::{Parts, Revision};
 use crate::{Library, copy::parse, folders::ask_terms, hosted_manifests, on_disk};
 
 /// The parts of a folder that are being copied or unpacked at once. Most are small, and wait for the disk or the network.
@@ -38,6 +38,18 @@ pub(crate) fn check_mountable(manifest: &Manifest) -> Result<(), Refusal> {
     Err(Refusal::new(Code::Malformed, text))
 }
 
+impl Revision<'_> {
+    /// Tells a borrower how much is about to be fetched. Returns what to remember about it, if the folder may be kept.
+    pub(super) async fn announce(&self, missing: u64) -> Option<Borrower> {
+        let borrower = self.borrower.as_ref()?;
+        if self.item.as_ref() == JOB_INPUT && missing < LARGE_INPUT {
+            return None;
+        }
+        let terms = ask_terms(borrower, self.digest, missing).await?;
+        Some(Borrower::new(borrower.id?, borrower.lodger, terms))
+    }
+}
+
 impl Parts {
     pub(super) fn data_set(&self, name: &str) -> Result<PathBuf, Refusal> {
         let Some(folder) = self.data_sets.get(name) else {
@@ -54,48 +66,38 @@ impl Parts {
     /// Returns the folder with the files of a revision, after copying and unpacking whatever is missing.
     pub(super) async fn mount(&self, revision: &Revision<'_>) -> Result<PathBuf, Refusal> {
         check_mountable(&revision.manifest)?;
-        let folder = Folder { item: revision.item.clone(), manifest: revision.digest };
-        let kept_for = match &revision.borrower {
-            Some(borrower) => self.announce(borrower, revision, &folder).await,
-            None => None,
-        };
+        self.note_kept_blobs(revision).await;
+        let missing = revision.blobs.size().saturating_sub(self.library.present(&revision.blobs));
+        let kept_for = revision.announce(missing).await;
 
         self.library.free_single_files(revision).await?;
         let path =
             if revision.manifest.is_packed() { self.unpack(revision).await? } else { self.hard_link(revision).await? };
 
         // Only now has the borrower proved that it has the files.
-        let is_own_folder = revision.borrower.is_none() && revision.item.as_ref() != JOB_INPUT;
-        if kept_for.is_some() || is_own_folder {
-            self.library.keep_folder(folder, kept_for).await;
-        }
+        self.keep(revision, kept_for).await;
         Ok(path)
     }
 
-    /// Tells a borrower how much is about to be fetched. Returns what to remember about it, if the folder may be kept.
-    async fn announce(
-        &self,
-        borrower: &BorrowerChannel<'_>,
-        revision: &Revision<'_>,
-        folder: &Folder,
-    ) -> Option<Borrower> {
-        // A borrower needn't prove again that it has the files of a version that is kept for it.
-        let folder = folder.clone();
-        if let Some(id) = borrower.id
+    /// Keeps a mount of this node, or a folder whose borrower has given terms for it.
+    pub(super) async fn keep(&self, revision: &Revision<'_>, kept_for: Option<Borrower>) {
+        let is_own_folder = revision.borrower.is_none() && revision.item.as_ref() != JOB_INPUT;
+        if kept_for.is_some() || is_own_folder {
+            let folder = Folder { item: revision.item.clone(), manifest: revision.digest };
+            self.library.keep_folder(folder, kept_for).await;
+        }
+    }
+
+    /// A borrower needn't prove again that it has the files of a version that is kept for it.
+    async fn note_kept_blobs(&self, revision: &Revision<'_>) {
+        let folder = Folder { item: revision.item.clone(), manifest: revision.digest };
+        if let Some(id) = revision.borrower.as_ref().and_then(|borrower| borrower.id)
             && let Some(kept) = self.library.read_folders(move |known| known.kept_version(&folder, id)).await
             && let Some(manifest) = self.library.stored_manifest(kept).await
         {
             let mut holders = self.holders.lock();
             manifest.blobs().into_keys().for_each(|digest| holders.insert((id, digest)));
         }
-
-        let total = revision.blobs.iter().map(|blob| blob.size).fold(0, u64::saturating_add);
-        let missing = total.saturating_sub(self.library.present(&revision.blobs));
-        if revision.item.as_ref() == JOB_INPUT && missing < LARGE_INPUT {
-            return None;
-        }
-        let terms = ask_terms(borrower, revision.digest, missing).await?;
-        Some(Borrower::new(borrower.id?, borrower.lodger, terms))
     }
 
     /// Gets the files of a manifest that has a blob for each.

@@ -17,7 +17,7 @@ use std::{
 use blob_store::{Base, Version, manifest::TreeLayers};
 use futures::future::try_join_all;
 use kernel::Digest;
-use library::{Borrower, Folder};
+use library::Folder;
 use parking_lot::Mutex;
 use rear_proto::{Code, Refusal, library::TreePart};
 use tokio::sync::OwnedMutexGuard;
@@ -26,7 +26,7 @@ use vfabric::messages::Instance;
 
 use self::reader::TreeReader;
 use super::{Parts, Revision};
-use crate::{copy::STREAMS, folders::ask_terms, hosted_manifests, on_disk};
+use crate::{copy::STREAMS, hosted_manifests, on_disk};
 
 /// What this run of the node knows about the folders of trees.
 #[derive(Default)]
@@ -78,7 +78,8 @@ impl Parts {
         layers: &TreeLayers,
     ) -> Result<PathBuf, Refusal> {
         // The packs of a published manifest could be anybody's blobs.
-        if revision.item.local_folder().is_none() {
+        let folder = Folder { item: revision.item.clone(), manifest: revision.digest };
+        if !folder.is_local() {
             return Err(Refusal::new(Code::Malformed, "the library item has no files that can be mounted"));
         }
         let manifest = revision.digest;
@@ -94,11 +95,7 @@ impl Parts {
         }
 
         let missing = arriving.as_ref().map_or(0, |arriving| arriving.progress.total);
-        let mut kept_for = None;
-        if let Some(borrower) = &revision.borrower {
-            let terms = ask_terms(borrower, manifest, missing).await;
-            kept_for = borrower.id.zip(terms).map(|(id, terms)| Borrower::new(id, borrower.lodger, terms));
-        }
+        let kept_for = revision.announce(missing).await;
         if let Some(arriving) = arriving {
             try_join_all((0..STREAMS).map(|_| self.receive_batches(revision, &arriving))).await?;
             on_disk(move || arriving.version.finish()).await?;
@@ -109,9 +106,7 @@ impl Parts {
 
         let removed = || Refusal::new(Code::Unavailable, "the folder was removed from the disk");
         let path = self.hand_out(manifest, &instance).ok_or_else(removed)?;
-        if kept_for.is_some() || revision.borrower.is_none() {
-            self.library.keep_folder(Folder { item: revision.item.clone(), manifest }, kept_for).await;
-        }
+        self.keep(revision, kept_for).await;
         Ok(path)
     }
 
@@ -231,5 +226,6 @@ fn series_of(revision: &Revision<'_>) -> Digest {
         Some(id) => format!("borrower {id}"),
         None => format!("contract {}", borrower.contract),
     });
-    Digest::of(format!("{} {}", revision.item, owner.unwrap_or_default()).as_bytes())
+    let series = revision.manifest.tree.as_ref().map(|tree| tree.series);
+    Digest::of(format!("{} {series:?} {}", revision.item, owner.unwrap_or_default()).as_bytes())
 }

@@ -60,6 +60,13 @@ impl Sources {
         whole.map_or_else(|| Path::new(".").join(base), |source| source.root)
     }
 
+    /// Returns a name that is the same for all working folders with these sources.
+    pub(super) fn name(&self, base: &Path) -> String {
+        let sources = self.paths.iter().filter_map(|written| read_source(base, written, &[]).ok());
+        let places: Vec<_> = sources.map(|source| (source.root, source.name)).collect();
+        format!("input-{:.24}", kernel::Digest::of(format!("{places:?}").as_bytes()).to_string())
+    }
+
     /// Returns the sources that are folders.
     pub fn folders(&self) -> anyhow::Result<Vec<SentFolder>> {
         let mut folders = Vec::new();

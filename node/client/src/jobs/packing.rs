@@ -1,4 +1,4 @@
-//! Uploads the input of a job: its working folder as archives, the values of its tasks and their standard input.
+//! Uploads the input of a job: its working folder, the values of its tasks and their standard input.
 
 use std::{
     io::{self, Read as _, Seek as _},
@@ -8,12 +8,12 @@ use std::{
 use anyhow::{Context as _, ensure};
 use daemon_schema::{InputBody, InputVersion, JobInput, JobOrigin, LibraryFile, Uploaded};
 use kernel::{Digest, Quantity};
-use orchestrator::intent::{Intent, MAX_EARLIER_JOBS, Worker};
+use orchestrator::intent::{Intent, Worker};
 use tokio::task::spawn_blocking;
 use worker::{
     command::Task,
     templates::Template,
-    values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values},
+    values::{STDIN_FILE, VALUES_FILE, Values},
 };
 
 use super::{commit, input::Sources, placeholders, record, sbatch, scattering, scripts, values};
@@ -24,6 +24,7 @@ use crate::{
         file_digests,
         listing::{File, Listing, stamps_of},
         parts::{self, Part},
+        trees::{self, Role},
         upload::{upload, upload_written},
     },
     read, routes,
@@ -32,8 +33,8 @@ use crate::{
 
 /// The steps in which a job's storage grows with its input.
 const STORAGE_STEP: u64 = 16 << 20;
-/// The most archives. A manifest has 256 files, and the results of each earlier job add one.
-const MAX_ARCHIVES: usize = 250 - MAX_EARLIER_JOBS;
+/// The most archives of scattered files. A manifest has 256 named files.
+const MAX_ARCHIVES: usize = 250;
 
 /// The input of a job, before its upload.
 #[derive(Default)]
@@ -274,7 +275,7 @@ impl Input {
     ) -> anyhow::Result<StoredInput> {
         self.read_stdin(&*client.reporter, origin).await?;
         let ((version, git_failure), reference) =
-            tokio::try_join!(self.version(&Silent, base, sources, origin), self.store(client))?;
+            tokio::try_join!(self.version(&Silent, base, sources, origin), self.store(client, base, sources))?;
         if let Some(error) = git_failure {
             client
                 .job_note(job, &format!("the job gets no TOMBOLO_COMMIT, and its record no commit: {error:#}").cell());
@@ -284,7 +285,7 @@ impl Input {
         Ok(StoredInput { reference, version })
     }
 
-    async fn store(&self, client: &Client) -> anyhow::Result<Option<String>> {
+    async fn store(&self, client: &Client, base: &Path, sources: &Sources) -> anyhow::Result<Option<String>> {
         let Self { listing, scattered, values, stdin, .. } = self;
         let mut files = Vec::new();
         if let Some(file) = stdin {
@@ -292,29 +293,25 @@ impl Input {
             let digest = upload_written(client, move |to| io::copy(&mut file, to).map(drop)).await?;
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
-        if let Some(listing) = listing {
-            let own = if scattered.is_empty() { Vec::new() } else { parts::divide(scattered, MAX_ARCHIVES / 2) };
-            let common = parts::join_hard_links(&listing.files);
-            let common = parts::divide(&common, MAX_ARCHIVES - own.len());
-            let mut names = Vec::new();
-            let mut archives = Vec::new();
-            for (groups, ending) in [(common, ARCHIVE_ENDING), (own, Worker::SCATTERED)] {
-                for (number, group) in groups.into_iter().enumerate() {
-                    names.push(format!("{number:03}{ending}"));
-                    archives.push(Part::Archive(group));
-                }
+        if !scattered.is_empty() {
+            let archives: Vec<_> = parts::divide(scattered, MAX_ARCHIVES).into_iter().map(Part::Archive).collect();
+            for (number, digest) in upload(client, &archives, "packing").await?.into_iter().enumerate() {
+                files.push(LibraryFile { name: format!("{number:03}{}", Worker::SCATTERED), digest });
             }
-            let digests = upload(client, &archives, "packing").await?;
-            files.extend(names.into_iter().zip(digests).map(|(name, digest)| LibraryFile { name, digest }));
         }
         if *values != Values::default() {
             let Uploaded { digest, .. } = read(&client.upload(routes::blobs(), serde_json::to_vec(values)?).await?)?;
             files.push(LibraryFile { name: VALUES_FILE.to_owned(), digest });
         }
+        if let Some(listing) = listing {
+            let name = sources.name(base);
+            let stored = trees::store(client, &name, listing.files.clone(), Role::Input(&files), "packing").await?;
+            return Ok(Some(stored.reference));
+        }
         if files.is_empty() {
             return Ok(None);
         }
-        let JobInput { reference } = read(&client.post(routes::inputs(), &InputBody { files }).await?)?;
+        let JobInput { reference } = read(&client.post(routes::inputs(), &InputBody { files, folder: None }).await?)?;
         Ok(Some(reference))
     }
 }

@@ -36,9 +36,7 @@ pub fn take(listing: &mut Listing, paths: &BTreeSet<PathBuf>) -> anyhow::Result<
             symlink.name.display()
         );
     }
-    // A task may get only one name of a file, so each has the contents.
-    let taken = listing.files.extract_if(.., |file| is_named(file));
-    Ok(taken.map(|file| File { has_other_names: false, ..file }).collect())
+    Ok(listing.files.extract_if(.., |file| is_named(file)).collect())
 }
 
 fn below<'a>(files: &'a [File], path: &Path) -> &'a [File] {

@@ -90,7 +90,6 @@ impl Entry {
                     }
                 }
             }
-            headers.push(file.has_other_names.into());
         }
         Some(Self { path: cache.join(Digest::of(&headers).to_string()), state: state(files) })
     }

@@ -91,7 +91,7 @@ impl LocalMount {
     pub(crate) async fn upload_for(&self, client: &Client, intent: &Intent) -> anyhow::Result<String> {
         let files = self.with_mount_points(intent)?;
         let title = format!("packing {}", self.shown);
-        Ok(trees::store(client, &local_folder::name(&self.path), files, &title).await?.reference)
+        Ok(trees::store(client, &local_folder::name(&self.path), files, trees::Role::Mount, &title).await?.reference)
     }
 
     /// Does the rest of [`Self::store_for`], once nothing reads the files any more.

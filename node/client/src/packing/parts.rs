@@ -3,7 +3,7 @@
 //! Each name has a fixed rank, taken from its hash. Files that are too large for one part are divided before the name with the
 //! lowest rank, and then each side in the same way.
 
-use std::{borrow::Cow, collections::BTreeMap, os::unix::ffi::OsStrExt as _};
+use std::os::unix::ffi::OsStrExt as _;
 
 use kernel::Digest;
 
@@ -45,21 +45,6 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Moves the further names of each file directly behind its first, so that they get into one part.
-pub(crate) fn join_hard_links(files: &[File]) -> Cow<'_, [File]> {
-    let mut firsts = BTreeMap::new();
-    let mut places = Vec::from_iter(0..files.len());
-    for (index, file) in files.iter().enumerate().filter(|(_, file)| file.has_other_names) {
-        places[index] = *firsts.entry(file.stamp).or_insert(index);
-    }
-    if places.is_sorted() {
-        return files.into();
-    }
-    let mut placed = Vec::from_iter(places.into_iter().zip(files));
-    placed.sort_by_key(|(place, _)| *place);
-    placed.into_iter().map(|(_, file)| file.clone()).collect()
-}
-
 /// Divides the files of a revision among up to `most` parts.
 pub(crate) fn of_folder(files: &[File], most: usize) -> Vec<Part<'_>> {
     let groups = divide(files, most);
@@ -88,8 +73,7 @@ pub(crate) fn divide(files: &[File], most: usize) -> Vec<&[File]> {
         let mut rest = Vec::from([(0, files.len())]);
         while let Some((start, end)) = rest.pop() {
             let is_too_large = offsets[end] - offsets[start] > limit;
-            let cuts = (start + 1..end).filter(|index| !is_same_file(&files[index - 1], &files[*index]));
-            let cut = if is_too_large { cuts.min_by_key(|index| &ranks[*index]) } else { None };
+            let cut = if is_too_large { (start + 1..end).min_by_key(|index| &ranks[*index]) } else { None };
             match cut {
                 Some(cut) => rest.extend([(cut, end), (start, cut)]),
                 None => groups.push(&files[start..end]),
@@ -100,10 +84,6 @@ pub(crate) fn divide(files: &[File], most: usize) -> Vec<&[File]> {
         }
         limit *= 2;
     }
-}
-
-fn is_same_file(one: &File, other: &File) -> bool {
-    one.has_other_names && one.stamp == other.stamp
 }
 
 const fn size_in_archive(file: &File) -> u64 {
@@ -156,17 +136,6 @@ mod tests {
         assert!(parts.len() <= 250);
         assert!(parts.concat().iter().map(|file| &file.name).eq(files.iter().map(|file| &file.name)));
         assert_eq!(divide(&[], 250).len(), 1);
-    }
-
-    #[test]
-    fn all_names_of_a_file_are_in_one_part() {
-        let mut files = numbered(5, PART_BYTES);
-        files[1].has_other_names = true;
-        files[4].has_other_names = true;
-        files[2].stamp = None;
-        let joined = join_hard_links(&files);
-        assert!(names(&joined).contains(&vec![files[1].name.clone(), files[4].name.clone()]));
-        assert_eq!(names(&joined).len(), 4);
     }
 
     #[test]

@@ -1,14 +1,14 @@
-//! Stores a mount as a tree: the node only gets what differs from the version that it has under the same name.
+//! Stores a mount or a working folder as a tree: the node only gets what differs from the version that it has under the same name.
 
 mod cache;
 mod reading;
 
 use std::{io, io::Read as _, sync::Arc};
 
-use daemon_schema::{ApiError, StoredFolder, TreeBase, TreeBaseBody, TreeBody};
+use daemon_schema::{ApiError, InputBody, JobInput, LibraryFile, StoredFolder, TreeBase, TreeBaseBody, TreeBody};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Digest;
-use rear_proto::Code;
+use rear_proto::{Code, library::Reference};
 use tokio::{sync::mpsc, task::spawn_blocking};
 use tree::{Index, Packed};
 
@@ -31,12 +31,26 @@ pub(crate) struct Stored {
     pub(crate) index: Digest,
 }
 
+/// What a folder becomes.
+#[derive(Clone, Copy)]
+pub(crate) enum Role<'a> {
+    Mount,
+    /// The working folder of an input, which also has these files.
+    Input(&'a [LibraryFile]),
+}
+
 /// Stores some files as the folder with a name. The transfer has a `title`.
-pub(crate) async fn store(client: &Client, name: &str, files: Vec<File>, title: &str) -> anyhow::Result<Stored> {
+pub(crate) async fn store(
+    client: &Client,
+    name: &str,
+    files: Vec<File>,
+    role: Role<'_>,
+    title: &str,
+) -> anyhow::Result<Stored> {
     let files = Arc::new(files);
-    let stored = match attempt(client, name, &files, title).await {
+    let stored = match attempt(client, name, &files, role, title).await {
         // The base has had to give way to the upload, or the upload has paused for an hour.
-        Err(error) if is_gone(&error) => attempt(client, name, &files, title).await,
+        Err(error) if is_gone(&error) => attempt(client, name, &files, role, title).await,
         stored => stored,
     };
     stored.map_err(explain_removal)
@@ -44,7 +58,7 @@ pub(crate) async fn store(client: &Client, name: &str, files: Vec<File>, title: 
 
 /// Returns the reference of a folder without listing its files, if the node has the version with this index.
 pub(crate) async fn reuse(client: &Client, name: &str, index: Digest) -> anyhow::Result<Option<String>> {
-    let base = ask_for_base(client, name).await?;
+    let base = ask_for_base(client, name, None).await?;
     if base.index != Some(index) {
         return Ok(None);
     }
@@ -55,14 +69,21 @@ pub(crate) async fn reuse(client: &Client, name: &str, index: Digest) -> anyhow:
     }
 }
 
-async fn attempt(client: &Client, name: &str, files: &Arc<Vec<File>>, title: &str) -> anyhow::Result<Stored> {
-    let TreeBase { salt, manifest, index } = ask_for_base(client, name).await?;
+async fn attempt(
+    client: &Client,
+    name: &str,
+    files: &Arc<Vec<File>>,
+    role: Role<'_>,
+    title: &str,
+) -> anyhow::Result<Stored> {
     let cache = Cache::open(name);
+    let TreeBase { salt, manifest, index } = ask_for_base(client, name, cache.input()).await?;
     let base = match index {
         Some(digest) => Some(fetch_index(client, &cache, digest).await?),
         None => None,
     };
-    let reading = Arc::new(Reading { files: Arc::clone(files), base, salt: salt.0, cache });
+    let keeps_modes = matches!(role, Role::Input(_));
+    let reading = Arc::new(Reading { files: Arc::clone(files), base, salt: salt.0, cache: cache.clone(), keeps_modes });
     if let Some(shortage) = Shortage::of(client, bytes_of(files)).await? {
         wait_for_room(&shortage, Arc::clone(&reading)).await?;
     }
@@ -75,7 +96,13 @@ async fn attempt(client: &Client, name: &str, files: &Arc<Vec<File>>, title: &st
         Some(changes) => Some(upload_bytes(client, changes, Arc::new(Silent)).await?),
         None => None,
     };
-    let reference = commit(client, &TreeBody { name: name.to_owned(), base: manifest, changes, packs }).await?;
+    let body = TreeBody { name: name.to_owned(), base: manifest, changes, packs };
+    let Role::Input(files) = role else { return Ok(Stored { reference: commit(client, &body).await?, index }) };
+    let body = InputBody { files: files.to_vec(), folder: Some(body) };
+    let JobInput { reference } = read(&client.post(routes::inputs(), &body).await?)?;
+    if let Some(manifest) = reference.parse::<Reference>().ok().and_then(|reference| reference.manifest()) {
+        cache.store_input(manifest);
+    }
     Ok(Stored { reference, index })
 }
 
@@ -138,8 +165,8 @@ async fn upload_packs(
     Ok((digests, filling.await??))
 }
 
-async fn ask_for_base(client: &Client, name: &str) -> anyhow::Result<TreeBase> {
-    read(&client.post(routes::tree_base(), &TreeBaseBody { name: name.to_owned() }).await?)
+async fn ask_for_base(client: &Client, name: &str, last_input: Option<Digest>) -> anyhow::Result<TreeBase> {
+    read(&client.post(routes::tree_base(), &TreeBaseBody { name: name.to_owned(), last_input }).await?)
 }
 
 async fn commit(client: &Client, body: &TreeBody) -> anyhow::Result<String> {

@@ -247,8 +247,8 @@ impl OwnedPart {
         let mut to = Counting { to, written: 0, progress: &self.progress };
         match self.borrowed() {
             Part::Archive(files) => {
-                let keeps_hard_links = files.iter().any(|file| file.has_other_names);
-                worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), keeps_hard_links, to)
+                // A task may get only one name of a scattered file.
+                worker::archive::write(files.iter().map(|file| (&file.path, &file.name)), false, to)
             }
             Part::Single(file) => {
                 let copied = fs::File::open(&file.path).and_then(|content| {

@@ -41,7 +41,7 @@ fn small_and_large_input_files_keep_their_contents_permissions_and_times() -> io
     }
     let archive = from.path().join("archive");
     write(files.map(|(name, _)| (from.path().join(name), name)), true, File::create(&archive)?)?;
-    unpack_input(&[archive], to.path())?;
+    crate::input::unpack(&[archive], to.path())?;
     let facts =
         |path: PathBuf| path.metadata().and_then(|metadata| Ok((metadata.mode(), metadata.mtime(), fs::read(&path)?)));
     for (name, _) in files {
@@ -66,22 +66,22 @@ fn large_input_files_start_at_a_disk_block_whatever_precedes_them() -> io::Resul
     }
     let archive = from.path().join("archive");
     write(files.clone(), false, File::create(&archive)?)?;
-    let found = members(&[&archive])?;
+    let found = crate::input::members(&[&archive])?;
     assert_eq!(found.len(), files.len());
-    for (Entry { path: name, .. }, Extent { offset, size, .. }) in found {
+    for (Entry { path: name, .. }, crate::input::Extent { offset, size, .. }) in found {
         assert!(size < LARGE_FILE || offset % 4096 == 0, "{} is at {offset}", name.display());
     }
 
     // Scattering joins entries in another order. An archive is also valid as a plain stream.
     let bytes = fs::read(&archive)?;
     let joined = from.path().join("joined");
-    let parts = tar_file::members(&archive)?.into_iter().rev().map(|member| member.range);
+    let parts = tree::tar_file::members(&archive)?.into_iter().rev().map(|member| member.range);
     let parts = parts.map(|range| &bytes[range.start as usize..range.end as usize]);
     fs::write(&joined, Vec::from_iter(parts).concat())?;
     let folders = ["whole", "joined", "streamed"].map(|name| to.path().join(name));
     folders.iter().try_for_each(fs::create_dir)?;
-    unpack_input(&[&archive], &folders[0])?;
-    unpack_input(&[joined], &folders[1])?;
+    crate::input::unpack(&[&archive], &folders[0])?;
+    crate::input::unpack(&[joined], &folders[1])?;
     unpack(File::open(&archive)?, &folders[2])?;
     for folder in folders {
         assert_eq!(

@@ -78,10 +78,7 @@ pub fn for_files(
         return Err(ManifestError::NoFiles);
     }
     names::check(files.keys())?;
-    let layers = files.iter().map(|(name, blob)| {
-        let annotations = BTreeMap::from([(TITLE, name.to_string())]);
-        Descriptor { annotations, ..Descriptor::new(FILE, *blob) }
-    });
+    let layers = files.iter().map(|(name, blob)| Descriptor::file(name, *blob));
     let (media_type, config) = EMPTY_CONFIG;
     build(Some(ARTIFACT), media_type, config.to_vec(), layers.collect(), annotations)
 }
@@ -148,6 +145,10 @@ pub(super) fn build(
 }
 
 impl<'a> Descriptor<'a> {
+    pub(super) fn file(name: &FileName, blob: Blob) -> Self {
+        Self { annotations: BTreeMap::from([(TITLE, name.to_string())]), ..Self::new(FILE, blob) }
+    }
+
     pub(super) fn new(media_type: &'a str, Blob { digest, size }: Blob) -> Self {
         Self { media_type, digest: digest_text(digest), size, annotations: BTreeMap::new() }
     }

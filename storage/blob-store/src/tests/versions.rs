@@ -5,7 +5,10 @@ use std::{os::unix::fs::MetadataExt as _, sync::Arc};
 use ::tree::{Attributes, Entry, Index, Kind, PackWriter, Packed};
 
 use super::*;
-use crate::{Base, NewTree, StoreError, StoredTree, manifest::Manifest};
+use crate::{
+    Base, NewInput, NewTree, StoreError, StoredTree,
+    manifest::{Manifest, TreeLayers},
+};
 
 const LARGE: u64 = 100_000;
 
@@ -33,8 +36,8 @@ fn add(store: &Store, base: Option<&Added>, files: &[(&str, u8, u64)]) -> Added 
     }
     let (index, changes) = writer.finish().unwrap();
     let changes = store.add(changes.encode().as_slice(), hours(0)).unwrap().digest;
-    let new = NewTree { base: base.map(|base| base.tree.layers.clone()), changes, packs, salt: [1; 32] };
-    let manifest = store.add_tree(new, hours(0)).unwrap();
+    let new = NewTree { base: base.map(|base| base.tree.layers.clone()), changes: Some(changes), packs };
+    let manifest = store.add_tree(new, &[1; 32], hours(0)).unwrap();
     let layers = Manifest::parse(&read(store, manifest)).unwrap().tree.unwrap();
     Added { manifest, index: index.into(), tree: store.open_tree(layers).unwrap() }
 }
@@ -122,4 +125,24 @@ fn the_manifest_stays_the_same() {
     let store = folder.open(1 << 20);
     let manifest = read(&store, add(&store, None, &[("small", 2, 3)]).manifest);
     assert_eq!(String::from_utf8(manifest).unwrap(), include_str!("tree.json").trim_end());
+}
+
+#[test]
+fn an_input_has_no_pack_with_a_file_that_was_removed() {
+    let node = Folder::new();
+    let store = node.open(1 << 20);
+    let added = add(&store, None, &[("data", 1, 60_000), ("secret", 2, 100)]);
+    let store_input = |from: &TreeLayers| {
+        let mut new = NewInput::default();
+        new.folder = store.open_input(from, &mut new).unwrap().without(|path| path.ends_with("secret"));
+        let manifest = store.add_input(new, &[], &[1; 32], hours(0)).unwrap();
+        Manifest::parse(&read(&store, manifest)).unwrap().tree.unwrap()
+    };
+    let input = store_input(&added.tree.layers);
+    for pack in &input.packs {
+        assert!(!read(&store, pack.digest).windows(100).any(|bytes| bytes == [2; 100]));
+    }
+    assert_eq!(store_input(&input), input);
+    let content = store.read_content(&store.open_tree(input).unwrap(), std::slice::from_ref(&(0..60_000)));
+    assert_eq!(content.unwrap(), [1; 60_000]);
 }

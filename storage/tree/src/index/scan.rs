@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use super::{ChunkDigest, Index, Type, chunk_size, digest_of, encode};
+use super::{ChunkDigest, Index, Type, chunk_lengths, digest_of, encode};
 use crate::{Entry, HardLinks, Kind, Source};
 
 impl Index {
@@ -38,10 +38,9 @@ impl Index {
 
 fn read(source: &mut Source, entry: &Entry, buffer: &mut Vec<u8>) -> io::Result<Vec<ChunkDigest>> {
     let (mut file, _) = source.read(&entry.path)?;
-    let chunk = chunk_size(entry.size);
     let mut digests = Vec::new();
-    for start in (0..entry.size).step_by(chunk as usize) {
-        buffer.resize(chunk.min(entry.size - start) as usize, 0);
+    for length in chunk_lengths(entry.size) {
+        buffer.resize(length as usize, 0);
         file.read_exact(buffer)?;
         digests.push(digest_of(buffer));
     }

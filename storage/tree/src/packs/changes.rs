@@ -63,7 +63,7 @@ impl Changes {
                 extents.push(Extent { pack, ..extent })?;
             }
             // No chunk is ever divided, so a short message can't fill the memory.
-            if extents.0.len() > index.chunks() {
+            if extents.0.len() > index.chunk_count() {
                 return Err(outside());
             }
         }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     ChunkDigest, Entry, Index,
-    index::{chunk_size, digest_of, encode},
+    index::{chunk_lengths, digest_of, encode},
 };
 
 /// What has become of some content.
@@ -44,12 +44,7 @@ impl<'a> PackWriter<'a> {
         pack_size: usize,
         output: &'a mut dyn FnMut(Packed) -> io::Result<()>,
     ) -> Self {
-        let mut places = Vec::with_capacity(base.chunks());
-        for file in base.items() {
-            let offsets = (file.place.content..).step_by(chunk_size(file.size) as usize);
-            places.extend(file.digests.iter().zip(offsets).map(|(digest, offset)| (*digest, (BASE, offset))));
-        }
-        let places = places.into_iter().collect();
+        let places = base.chunks().map(|(digest, range)| (*digest, (BASE, range.start))).collect();
         let extents = Extents::default();
         Self { base, salt, pack_size, output, index: Vec::new(), extents, places, pack: salt.into(), number: BASE + 1 }
     }
@@ -116,9 +111,4 @@ impl<'a> PackWriter<'a> {
         let pack = std::mem::replace(&mut self.pack, self.salt.into());
         (self.output)(Packed::Pack(pack))
     }
-}
-
-fn chunk_lengths(size: u64) -> impl Iterator<Item = u64> {
-    let chunk = chunk_size(size);
-    (0..size).step_by(chunk as usize).map(move |start| chunk.min(size - start))
 }

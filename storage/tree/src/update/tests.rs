@@ -62,10 +62,10 @@ impl Stored {
         let (index, extents) = Changes::decode(changes).unwrap().apply(&self.index, &self.extents, base_packs).unwrap();
 
         let sizes: Vec<_> = self.packs.iter().map(|pack| pack.len() as u64).collect();
-        let repacking = extents.repack(&sizes, true).unwrap();
+        let repacking = extents.repack(&sizes, crate::Moving::Sparse).unwrap();
         let mut packs: Vec<_> = repacking.kept.iter().map(|pack| self.packs[*pack].clone()).collect();
-        if !repacking.moved.is_empty() {
-            packs.push([SALT.to_vec(), self.read(repacking.moved.into_iter())].concat());
+        for moved in repacking.moved {
+            packs.push([SALT.to_vec(), self.read(moved.into_iter())].concat());
         }
         *self = Self { index: index.into(), extents: Extents::decode(&repacking.extents.encode()).unwrap(), packs };
         (sent, length)

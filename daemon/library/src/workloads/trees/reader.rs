@@ -61,7 +61,7 @@ impl<'a> TreeReader<'a> {
         let assembling =
             move || outline.assemble(&base, pages).map_err(|error| StoreError::Unpackable(error.to_string()));
         let index = on_disk(assembling).await?;
-        if index.entries() > MAX_FILES {
+        if index.entry_count() > MAX_FILES {
             return Err(Refusal::new(Code::TooLarge, format!("the folder has more than {MAX_FILES} files")));
         }
         if index.space() > space { Err(mismatch()) } else { Ok(Arc::new(index)) }

@@ -1,4 +1,4 @@
-//! Remembers the index of a mount and the digests of its files, so that unchanged files aren't read again. Without it, the next
+//! Remembers the index of a folder and the digests of its files, so that unchanged files aren't read again. Without it, the next
 //! command only takes longer.
 //!
 //! ```text
@@ -21,10 +21,11 @@ use crate::packing::digest_cache;
 /// The extensions of its files.
 const INDEX: &str = "index";
 const DIGESTS: &str = "digests";
+const INPUT: &str = "input";
 
 type StampBytes = [u8; 56];
 
-/// The place of one mount in the cache, if the user has one.
+/// The place of one folder in the cache, if the user has one.
 #[derive(Clone)]
 pub(super) struct Cache(pub(super) Option<PathBuf>);
 
@@ -49,6 +50,15 @@ impl Cache {
         if self.read(INDEX).as_deref() != Some(index.as_bytes()) {
             let _ = self.write(INDEX, index.as_bytes());
         }
+    }
+
+    /// Returns the manifest of the last job input with this folder.
+    pub(super) fn input(&self) -> Option<Digest> {
+        self.read(INPUT)?.try_into().ok().map(Digest)
+    }
+
+    pub(super) fn store_input(&self, manifest: Digest) {
+        let _ = self.write(INPUT, &manifest.0);
     }
 
     pub(super) fn digests(&self) -> Digests {

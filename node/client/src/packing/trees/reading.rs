@@ -1,4 +1,4 @@
-//! Turns the listed files of a mount into an index and packs. It only reads those that may have changed, or that the node lacks.
+//! Turns the listed files of a folder into an index and packs. It only reads those that may have changed, or that the node lacks.
 
 use std::{
     collections::BTreeMap,
@@ -9,7 +9,7 @@ use std::{
 };
 
 use kernel::Digest;
-use tree::{Attributes, ChunkDigest, Entry, Index, Kind, PackWriter, Packed, Salt, Stamp};
+use tree::{Attributes, ChunkDigest, Entry, Index, Kind, PackWriter, Packed, Salt, Stamp, implied_folders};
 
 use super::cache::{Cache, Digests};
 use crate::packing::{
@@ -28,6 +28,9 @@ pub(super) struct Reading {
     pub(super) base: Option<Index>,
     pub(super) salt: Salt,
     pub(super) cache: Cache,
+    /// Whether the index has the files' own permissions. A mount only has those that it shows, so that changing the others makes no new
+    /// version.
+    pub(super) keeps_modes: bool,
 }
 
 pub(super) struct Outcome {
@@ -51,20 +54,26 @@ impl Reading {
         let mut after = Digests::default();
         let mut settling = Settling::default();
         let mut first_names = FirstNames::default();
+        let mut previous = Path::new("");
         for file in self.files.iter() {
             let at_path = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.path.display()));
+            for folder in implied_folders(std::mem::replace(&mut previous, &file.name), &file.name) {
+                let stamp = Stamp::of(&fs::symlink_metadata(&file.path).map_err(at_path)?);
+                writer.add(&Entry { attributes: attributes(0o755, stamp), ..Entry::new(folder, Kind::Folder) })?;
+            }
+            let mode = self.mode_of(file);
             let Some(stamp) = file.stamp else {
-                writer.add(&other_entry(file).map_err(at_path)?)?;
+                writer.add(&other_entry(file, mode).map_err(at_path)?)?;
                 continue;
             };
             if let Some(first) = first_names.find(file, stamp) {
                 writer.add(&Entry::new(&file.name, Kind::HardLink(first.to_owned())))?;
             } else if let Some(digests) = known.find(stamp).filter(|digests| writer.knows(digests)) {
-                writer.add_known(&file_entry(file, stamp), digests)?;
+                writer.add_known(&file_entry(file, mode, stamp), digests)?;
                 after.add(stamp, digests);
             } else {
                 let is_settled = settling.is_settled(file);
-                let (opened, digests) = read_file(file, &mut writer).map_err(at_path)?;
+                let (opened, digests) = read_file(file, mode, &mut writer).map_err(at_path)?;
                 if is_settled && opened == stamp {
                     after.add(stamp, &digests);
                 }
@@ -80,6 +89,16 @@ impl Reading {
         self.cache.store_index(&index);
         let changes = (self.base.as_ref() != Some(&index)).then(|| changes.encode());
         Ok(Outcome { index: Digest::of(index.as_bytes()), changes })
+    }
+
+    const fn mode_of(&self, file: &File) -> u32 {
+        if self.keeps_modes {
+            file.mode
+        } else if file.is_folder {
+            0o755
+        } else {
+            file.mode & 0o200 | if file.mode & 0o100 == 0 { 0o444 } else { 0o555 }
+        }
     }
 }
 
@@ -99,10 +118,10 @@ impl<'a> FirstNames<'a> {
 }
 
 /// Adds a file as it is now, and returns its stamp and its digests.
-fn read_file(file: &File, writer: &mut PackWriter<'_>) -> io::Result<(Stamp, Vec<ChunkDigest>)> {
+fn read_file(file: &File, mode: u32, writer: &mut PackWriter<'_>) -> io::Result<(Stamp, Vec<ChunkDigest>)> {
     let mut content = fs::File::open(&file.path)?;
     let stamp = Stamp::of_file(&content.metadata()?).ok_or(io::ErrorKind::NotFound)?;
-    let added = writer.add_file(&file_entry(file, stamp), &mut content);
+    let added = writer.add_file(&file_entry(file, mode, stamp), &mut content);
     // This explains why a file doesn't have the size that it claims.
     if stamp.size == 0 || added.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::UnexpectedEof) {
         content.rewind()?;
@@ -111,16 +130,14 @@ fn read_file(file: &File, writer: &mut PackWriter<'_>) -> io::Result<(Stamp, Vec
     Ok((stamp, added?))
 }
 
-/// The permissions are those that a mount shows, so that changing the others makes no new version.
-fn file_entry(file: &File, stamp: Stamp) -> Entry {
-    let mode = file.mode & 0o200 | if file.mode & 0o100 == 0 { 0o444 } else { 0o555 };
+fn file_entry(file: &File, mode: u32, stamp: Stamp) -> Entry {
     Entry { size: stamp.size, attributes: attributes(mode, stamp), ..Entry::new(&file.name, Kind::File) }
 }
 
-fn other_entry(file: &File) -> io::Result<Entry> {
+fn other_entry(file: &File, mode: u32) -> io::Result<Entry> {
     let stamp = Stamp::of(&fs::symlink_metadata(&file.path)?);
     let kind = if file.is_folder { Kind::Folder } else { Kind::Symlink(fs::read_link(&file.path)?) };
-    Ok(Entry { attributes: attributes(0o755, stamp), ..Entry::new(&file.name, kind) })
+    Ok(Entry { attributes: attributes(mode, stamp), ..Entry::new(&file.name, kind) })
 }
 
 const fn attributes(mode: u32, Stamp { modified: (seconds, nanoseconds), .. }: Stamp) -> Attributes {
@@ -143,7 +160,8 @@ mod tests {
         let list = || Arc::new(vec![File::new(path.clone(), "data".into(), &data.metadata().unwrap())]);
         let run = |files, base: Option<Digest>| {
             let base = base.and_then(|digest| cache.index(digest));
-            Reading { files, base, salt: Salt::default(), cache: cache.clone() }.run(&mut |_| Ok(()))
+            Reading { files, base, salt: Salt::default(), cache: cache.clone(), keeps_modes: false }
+                .run(&mut |_| Ok(()))
         };
         let first = run(list(), None).unwrap();
 
