@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `transfer.rs` | the copy |
 //! | `client.rs`, `server.rs` | sends requests to a source or a sink; carries them out |
+//! | `provider.rs` | what all drivers do with those requests |
 //! | `protocol.rs`, `frames.rs`, `error.rs` | the messages; their encoding; failures |
 //! | `piece.rs`, `blocks.rs` | the description of files, and of their contents |
 //! | `outline.rs` | checks that a description is a tree |
@@ -22,6 +23,7 @@ pub mod frames;
 mod outline;
 mod piece;
 pub mod protocol;
+pub mod provider;
 mod server;
 mod store;
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub(crate) struct AccessLocks(parking_lot::Mutex<BTreeMap<PathBuf, Weak<PodLocks
 
 pub(crate) struct PodLocks {
     /// Held while volumes are created, deleted, or marked as complete or incomplete.
-    pub(crate) volumes: Mutex<()>,
+    pub(crate) volumes: Arc<Mutex<()>>,
     pub(crate) streams: Arc<Semaphore>,
     pub(crate) is_paused: watch::Sender<bool>,
 }
@@ -26,7 +26,7 @@ impl AccessLocks {
         all.retain(|_, locks| locks.strong_count() > 0);
         all.get(folder).and_then(Weak::upgrade).unwrap_or_else(|| {
             let streams = Arc::new(Semaphore::new(MAX_STREAMS));
-            let locks = Arc::new(PodLocks { volumes: Mutex::new(()), streams, is_paused: watch::Sender::new(false) });
+            let locks = Arc::new(PodLocks { volumes: Arc::default(), streams, is_paused: watch::Sender::new(false) });
             all.insert(folder.to_owned(), Arc::downgrade(&locks));
             locks
         })

@@ -19,7 +19,7 @@ pub(crate) struct VolumeLocks {
 
 pub(crate) struct Locks {
     /// Held while claims or their annotations change, and from the check of the claims until the pod exists.
-    pub(crate) claims: Mutex<()>,
+    pub(crate) claims: Arc<Mutex<()>>,
     /// Counts the workload's pods. Only this node creates them.
     pub(crate) pods: AtomicU64,
     /// Counts the streams that have begun to change volumes.
@@ -41,7 +41,7 @@ impl VolumeLocks {
         all.get(id).and_then(Weak::upgrade).unwrap_or_else(|| {
             let streams = Arc::new(Semaphore::new(MAX_STREAMS));
             let locks = Arc::new(Locks {
-                claims: Mutex::new(()),
+                claims: Arc::default(),
                 pods: 0.into(),
                 streams_that_write: 0.into(),
                 streams,

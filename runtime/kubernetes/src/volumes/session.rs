@@ -11,10 +11,10 @@ use driver::data::VolumeAccess;
 use driver::{CallError, Stream};
 use k8s_openapi::api::core::v1::Pod;
 use rear_proto::wire::codec;
-use tokio::io::DuplexStream;
-use tokio::time::timeout;
-use volume_sync::protocol::{IDLE_TIMEOUT, Reply, Request, Response};
-use volume_sync::{Error, Folders, Listing, VolumeId, VolumeInfo, frames};
+use tokio::sync::OwnedMutexGuard;
+use volume_sync::protocol::{Reply, Request, Response};
+use volume_sync::provider::{self, BUFFER};
+use volume_sync::{Error, Folders, Listing, VolumeId, VolumeInfo};
 
 use super::changes::{Declared, claims_for, is_mounted};
 use super::claims::{Claim, Claims, StoredVolume};
@@ -23,9 +23,6 @@ use super::inside::SERVE;
 use super::locks::Locks;
 use crate::cluster::Cluster;
 use crate::cluster::own_pods::Key;
-
-/// Room for one request with blocks, which arrives while the helper works on the last.
-const BUFFER: usize = 1 << 20;
 
 pub(crate) struct Session {
     cluster: Arc<Cluster>,
@@ -42,22 +39,10 @@ pub(crate) struct Session {
 /// A helper that serves volumes.
 struct Server {
     helper: Helper,
-    stream: Box<dyn Stream + Sync>,
+    stream: provider::Helper,
     mounted: BTreeSet<VolumeId>,
-    /// The volumes that its next commit completes, and the count of writers that shows that nobody has taken them over.
-    prepared: (Vec<VolumeId>, u64),
-    /// Whether those volumes keep their old files until then.
-    is_staged: bool,
-}
-
-impl Server {
-    async fn call(&mut self, request: &Request) -> Response {
-        let calling = async {
-            frames::send(&mut self.stream, request).await?;
-            frames::receive(&mut self.stream).await?
-        };
-        timeout(request.timeout(), calling).await.unwrap_or(Err(Error::Disconnected))
-    }
+    /// The count of writers when it began to write, which shows that nobody has taken its volumes over.
+    writers: u64,
 }
 
 impl Session {
@@ -72,7 +57,7 @@ impl Session {
         }
         let locks = cluster.volume_locks.of(id);
         let permit = Arc::clone(&locks.streams).try_acquire_owned().or(Err(CallError::Unavailable))?;
-        let session = Self {
+        let mut session = Self {
             cluster: Arc::clone(cluster),
             id: id.to_owned(),
             key: cluster.key_of(id),
@@ -84,63 +69,16 @@ impl Session {
         };
         let (near, far) = tokio::io::duplex(BUFFER);
         Ok((Box::new(far), async move {
-            Box::pin(session.serve(near)).await;
+            Box::pin(provider::serve(&mut session, near)).await;
             drop(permit);
         }))
-    }
-
-    async fn serve(mut self, mut stream: DuplexStream) {
-        while let Ok(Ok(request)) = timeout(IDLE_TIMEOUT, frames::receive(&mut stream)).await {
-            let response = self.respond(request).await;
-            let has_lost_helper = matches!(response, Err(Error::Disconnected));
-            if has_lost_helper || timeout(IDLE_TIMEOUT, frames::send(&mut stream, &response)).await != Ok(Ok(())) {
-                return;
-            }
-        }
-    }
-
-    async fn respond(&mut self, request: Request) -> Response {
-        match &request {
-            Request::KeepAlive => {}
-            Request::List => {
-                let listing = self.list().await?;
-                return Ok(if listing.is_running { Reply::Unpausable(listing) } else { Reply::Listing(listing) });
-            }
-            Request::Declare(volumes) => {
-                self.declared = Some(volumes.iter().map(|volume| (VolumeId::of(&volume.0), volume.clone())).collect());
-            }
-            Request::Delete(volume) => self.delete(*volume).await?,
-            Request::Pause => self.pause().await?,
-            Request::Resume if self.standstill.take().ok_or(Error::CannotPause)? == self.writers() => {}
-            Request::Resume => return Err(Error::Changed),
-            Request::Prepare(volumes) => self.prepare(volumes).await?,
-            Request::Stage(volumes) => self.stage(volumes).await?,
-            Request::Discard(volume) => self.discard(*volume).await?,
-            Request::Swap => return Err(Error::Protocol),
-            Request::Commit => self.commit().await?,
-            Request::StartScan(volume, _) => {
-                let stored = self.claims().await?.current;
-                let found = stored.iter().find_map(|claim| claim.get(*volume)).ok_or(Error::NotFound)?;
-                if found.is_incomplete {
-                    return Err(Error::Incomplete);
-                }
-                return self.server().await?.call(&request).await;
-            }
-            Request::Scan { .. }
-            | Request::Read(_)
-            | Request::StartPass(_)
-            | Request::Offer(_)
-            | Request::Write(_)
-            | Request::EndPass => return self.server.as_mut().ok_or(Error::Protocol)?.call(&request).await,
-        }
-        Ok(Reply::Done)
     }
 
     async fn list(&mut self) -> Result<Listing, Error> {
         let (stored, pod) = tokio::try_join!(self.claims(), self.pod())?;
         let mut measured = Vec::new();
         if stored.current.iter().any(has_data) {
-            let Reply::Listing(found) = self.server().await?.call(&Request::List).await? else {
+            let Reply::Listing(found) = self.server().await?.stream.call(&Request::List).await? else {
                 return Err(Error::Protocol);
             };
             measured = found.volumes;
@@ -175,11 +113,8 @@ impl Session {
         self.cluster.begin_writing(&self.id, &self.key, &stored, &claims).await?;
         drop(turn);
         let server = self.server_with(&ids).await?;
-        server.prepared.0.clear();
-        server.call(&Request::Prepare(volumes.to_vec())).await?;
-        server.prepared = (ids, writers);
-        server.is_staged = false;
-        Ok(())
+        server.writers = writers;
+        server.stream.begin(volumes, false).await
     }
 
     async fn stage(&mut self, volumes: &[(VolumeId, u64)]) -> Result<(), Error> {
@@ -193,14 +128,11 @@ impl Session {
         let turn = locks.claims.lock().await;
         self.check_unused(&self.claims().await?.current, &ids).await?;
         let writers = self.end_other_streams().await?;
-        self.mark(&ids, |volume| volume.is_staged = true).await?;
+        self.change(&ids, |volume| volume.is_staged = true).await?;
         drop(turn);
         let server = self.server().await?;
-        server.prepared.0.clear();
-        server.call(&Request::Stage(volumes.to_vec())).await?;
-        server.prepared = (ids, writers);
-        server.is_staged = true;
-        Ok(())
+        server.writers = writers;
+        server.stream.begin(volumes, true).await
     }
 
     fn declared(&self) -> Result<Declared, Error> {
@@ -234,50 +166,11 @@ impl Session {
         if replaced.is_empty() {
             return Ok(());
         }
-        let server = self.server().await?;
-        server.prepared.0.clear();
-        server.call(&Request::Prepare(replaced)).await.map(drop)
-    }
-
-    async fn commit(&mut self) -> Result<(), Error> {
-        let Some(server) = &mut self.server else { return Ok(()) };
-        server.call(&Request::Commit).await?;
-        let (prepared, writers) = std::mem::take(&mut server.prepared);
-        let is_staged = server.is_staged;
-        let locks = Arc::clone(&self.locks);
-        let turn = locks.claims.lock().await;
-        // Another stream has begun to write them since the helper's answer.
-        if writers != self.locks.streams_that_write.load(Ordering::Relaxed) {
-            return Err(Error::Busy);
-        }
-        if is_staged {
-            // A crash during the swap would leave a mixture of old and new files.
-            self.mark(&prepared, |volume| volume.is_incomplete = true).await?;
-            self.server.as_mut().ok_or(Error::Protocol)?.call(&Request::Swap).await?;
-        }
-        let complete = |volume: &mut StoredVolume| {
-            volume.is_incomplete = false;
-            volume.is_unwritten = false;
-        };
-        self.mark(&prepared, complete).await?;
-        drop(turn);
-        if is_staged {
-            for volume in prepared {
-                // The copy has succeeded in any case. If the old files stay, the next start removes them.
-                let _ = self.discard(volume).await;
-            }
-        }
-        Ok(())
-    }
-
-    async fn discard(&mut self, volume: VolumeId) -> Result<(), Error> {
-        self.server().await?.call(&Request::Discard(volume)).await?;
-        let _turn = self.locks.claims.lock().await;
-        self.mark(&[volume], |volume| volume.is_staged = false).await
+        self.server().await?.stream.check_room(&replaced, false).await
     }
 
     /// Changes what the claims say about some of their volumes. The caller holds the lock on the claims.
-    async fn mark(&self, ids: &[VolumeId], change: fn(&mut StoredVolume)) -> Result<(), Error> {
+    async fn change(&self, ids: &[VolumeId], change: fn(&mut StoredVolume)) -> Result<(), Error> {
         for mut claim in self.claims().await?.current {
             let own: Vec<_> = ids.iter().filter(|id| claim.get(**id).is_some()).collect();
             for id in &own {
@@ -351,9 +244,9 @@ impl Session {
             let words = [SERVE, &hex::encode(codec::encode(&folders))];
             let helper = self.cluster.create_helper((&self.id, &self.key), &claims, &words).await?;
             drop(turn);
-            let stream = helper.connect().await?;
+            let stream = provider::Helper::new(helper.connect().await?);
             let mounted = folders.roots.into_keys().collect();
-            self.server = Some(Server { helper, stream, mounted, prepared: Default::default(), is_staged: false });
+            self.server = Some(Server { helper, stream, mounted, writers: 0 });
         }
         self.server.as_mut().ok_or(Error::Disconnected)
     }
@@ -374,6 +267,82 @@ impl Session {
         let pod = self.cluster.api::<Pod>(&self.key.0).get_opt(&self.key.1).await.map_err(failed)?;
         let phase = |pod: &Pod| pod.status.as_ref().and_then(|status| status.phase.clone());
         Ok(pod.filter(|pod| !matches!(phase(pod).as_deref(), Some("Succeeded" | "Failed"))))
+    }
+}
+
+impl provider::Session for Session {
+    type Lock = OwnedMutexGuard<()>;
+
+    async fn respond(&mut self, request: Request) -> Response {
+        match &request {
+            Request::KeepAlive => {}
+            Request::List => {
+                let listing = self.list().await?;
+                return Ok(if listing.is_running { Reply::Unpausable(listing) } else { Reply::Listing(listing) });
+            }
+            Request::Declare(volumes) => {
+                self.declared = Some(volumes.iter().map(|volume| (VolumeId::of(&volume.0), volume.clone())).collect());
+            }
+            Request::Delete(volume) => self.delete(*volume).await?,
+            Request::Pause => self.pause().await?,
+            Request::Resume if self.standstill.take().ok_or(Error::CannotPause)? == self.writers() => {}
+            Request::Resume => return Err(Error::Changed),
+            Request::Prepare(volumes) => self.prepare(volumes).await?,
+            Request::Stage(volumes) => self.stage(volumes).await?,
+            Request::Discard(volume) => self.discard(*volume).await?,
+            Request::Swap => return Err(Error::Protocol),
+            // No volume was prepared.
+            Request::Commit if self.server.is_none() => {}
+            Request::Commit => return provider::commit(self).await,
+            Request::StartScan(volume, _) => {
+                let stored = self.claims().await?.current;
+                let found = stored.iter().find_map(|claim| claim.get(*volume)).ok_or(Error::NotFound)?;
+                if found.is_incomplete {
+                    return Err(Error::Incomplete);
+                }
+                return self.server().await?.stream.call(&request).await;
+            }
+            Request::Scan { .. }
+            | Request::Read(_)
+            | Request::StartPass(_)
+            | Request::Offer(_)
+            | Request::Write(_)
+            | Request::EndPass => return self.running_helper().ok_or(Error::Protocol)?.call(&request).await,
+        }
+        Ok(Reply::Done)
+    }
+
+    fn running_helper(&mut self) -> Option<&mut provider::Helper> {
+        self.server.as_mut().map(|server| &mut server.stream)
+    }
+
+    async fn verify(&mut self) -> Result<Self::Lock, Error> {
+        let server = self.server.as_mut().ok_or(Error::Protocol)?;
+        server.stream.call(&Request::Commit).await?;
+        let lock = Arc::clone(&self.locks.claims).lock_owned().await;
+        // Another stream may have begun to write them since the helper's answer.
+        if server.writers == self.locks.streams_that_write.load(Ordering::Relaxed) {
+            Ok(lock)
+        } else {
+            Err(Error::Busy)
+        }
+    }
+
+    async fn mark(&mut self, volumes: &[VolumeId], is_incomplete: bool) -> Result<(), Error> {
+        if is_incomplete {
+            return self.change(volumes, |volume| volume.is_incomplete = true).await;
+        }
+        let complete = |volume: &mut StoredVolume| {
+            volume.is_incomplete = false;
+            volume.is_unwritten = false;
+        };
+        self.change(volumes, complete).await
+    }
+
+    async fn discard(&mut self, volume: VolumeId) -> Result<(), Error> {
+        self.server().await?.stream.call(&Request::Discard(volume)).await?;
+        let _turn = self.locks.claims.lock().await;
+        self.change(&[volume], |volume| volume.is_staged = false).await
     }
 }
 

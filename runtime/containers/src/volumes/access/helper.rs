@@ -7,9 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bollard::models::MountType;
 use driver::logs::Clock;
-use tokio::net::UnixStream;
-use volume_sync::protocol::{Request, Response};
-use volume_sync::{Error, Folders, VolumeId, frames};
+use volume_sync::protocol::Request;
+use volume_sync::{Folders, VolumeId, provider};
 
 use crate::container::settings;
 use crate::engine::Engine;
@@ -28,11 +27,7 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 pub(super) struct Helper {
     pub(super) name: String,
     pub(super) mounted: BTreeSet<VolumeId>,
-    /// The volumes that its next commit completes.
-    pub(super) prepared: Vec<VolumeId>,
-    /// Whether those volumes keep their old files until then.
-    pub(super) is_staged: bool,
-    stream: UnixStream,
+    pub(super) stream: provider::Helper,
 }
 
 pub(super) struct HelperPlan<'a> {
@@ -43,16 +38,6 @@ pub(super) struct HelperPlan<'a> {
     /// They must exist, or the engine would create them.
     pub(super) volumes: BTreeSet<VolumeId>,
     pub(super) write_limit: Option<u64>,
-}
-
-impl Helper {
-    pub(super) async fn call(&mut self, request: &Request) -> Response {
-        let calling = async {
-            frames::send(&mut self.stream, request).await?;
-            frames::receive(&mut self.stream).await?
-        };
-        tokio::time::timeout(request.timeout(), calling).await.unwrap_or(Err(Error::Disconnected))
-    }
 }
 
 impl Engine {
@@ -88,7 +73,7 @@ impl Engine {
         if stream.is_err() {
             let _ = self.remove_helper(&name).await;
         }
-        Ok(Helper { name, mounted: plan.volumes, prepared: Vec::new(), is_staged: false, stream: stream? })
+        Ok(Helper { name, mounted: plan.volumes, stream: provider::Helper::new(stream?) })
     }
 
     /// Removes what unfinished copies have left beside the files of a pod's volumes. The caller holds the lock on the volumes.
@@ -102,7 +87,7 @@ impl Engine {
             let Some(volume) = self.volume_id(id, name) else { continue };
             let plan = HelperPlan { id, program, args, clock: None, volumes: [volume].into(), write_limit: Some(0) };
             let mut helper = Box::pin(self.start_helper(plan)).await?;
-            let discarded = helper.call(&Request::Discard(volume)).await;
+            let discarded = helper.stream.call(&Request::Discard(volume)).await;
             self.remove_helper(&helper.name).await.map_err(io::Error::other)?;
             discarded.map_err(io::Error::other)?;
             self.store_note(id, name, Note::Staged, None).await?;

@@ -10,10 +10,12 @@ use driver::lifecycle::Registry;
 use driver::{CallError, Stream};
 use tokio::io::DuplexStream;
 use tokio::process::Child;
-use tokio::time::{sleep, timeout};
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use volume_sync::protocol::{IDLE_TIMEOUT, Reply, Request, Response};
-use volume_sync::{Error, Listing, VolumeId, frames};
+use volume_sync::protocol::{Reply, Request, Response};
+use volume_sync::provider::{self, BUFFER};
+use volume_sync::{Error, Listing, VolumeId};
 
 use super::helper::{Helper, HelperPlan};
 use super::pause::Starts;
@@ -26,8 +28,6 @@ use crate::volumes::access_locks::PodLocks;
 use crate::volumes::notes::Note;
 use crate::{Containers, ContainersConfig};
 
-/// Room for one request with blocks, which arrives while the helper works on the last.
-const BUFFER: usize = 1 << 20;
 /// Long enough to hash several hundred gigabytes.
 const PAUSE_TIMEOUT: Duration = Duration::from_mins(15);
 /// On an overloaded machine, about every second attempt to pause a container fails.
@@ -81,7 +81,7 @@ impl Session {
     }
 
     async fn run(mut self, stream: DuplexStream, closing: CancellationToken) {
-        closing.run_until_cancelled(Box::pin(self.serve(stream))).await;
+        closing.run_until_cancelled(Box::pin(provider::serve(&mut self, stream))).await;
         let cleaning = async {
             while self.resume().await.is_err() {
                 sleep(RESUME_RETRY_PAUSE).await;
@@ -99,44 +99,6 @@ impl Session {
             () = cleaning => {}
             () = too_late => {}
         }
-    }
-
-    async fn serve(&mut self, mut stream: DuplexStream) {
-        while let Ok(Ok(request)) = timeout(IDLE_TIMEOUT, frames::receive(&mut stream)).await {
-            let response = self.respond(request).await;
-            let has_lost_helper = matches!(response, Err(Error::Disconnected));
-            if has_lost_helper || timeout(IDLE_TIMEOUT, frames::send(&mut stream, &response)).await != Ok(Ok(())) {
-                return;
-            }
-        }
-    }
-
-    async fn respond(&mut self, request: Request) -> Response {
-        if self.paused_at.is_some_and(|since| now() - since > PAUSE_TIMEOUT) {
-            self.resume().await?;
-        }
-        match &request {
-            Request::KeepAlive | Request::Declare(_) => {}
-            Request::List => return self.list().await.map(Reply::Listing),
-            Request::Delete(volume) => self.delete(*volume).await?,
-            Request::Pause => self.pause().await?,
-            Request::Resume => self.end_pause().await?,
-            Request::Prepare(volumes) => self.prepare(volumes).await?,
-            Request::Stage(volumes) => self.stage(volumes).await?,
-            Request::Discard(volume) => self.discard(*volume).await?,
-            Request::Swap => return Err(Error::Protocol),
-            Request::Commit => self.commit().await?,
-            Request::StartScan(volume, _) if self.is_incomplete(*volume) => return Err(Error::Incomplete),
-            Request::Offer(_) | Request::Write(_) if self.engine.disk.spare() == 0 => return Err(Error::DiskFull),
-            Request::StartScan(..)
-            | Request::Scan { .. }
-            | Request::Read(_)
-            | Request::StartPass(_)
-            | Request::Offer(_)
-            | Request::Write(_)
-            | Request::EndPass => return self.helper().await?.call(&request).await,
-        }
-        Ok(Reply::Done)
     }
 
     async fn list(&mut self) -> Result<Listing, Error> {
@@ -188,49 +150,7 @@ impl Session {
         }
         let helper = self.locked_helper().await?;
         drop(turn);
-        helper.prepared.clear();
-        let request = if is_staged { Request::Stage(volumes.to_vec()) } else { Request::Prepare(volumes.to_vec()) };
-        helper.call(&request).await?;
-        helper.prepared = ids;
-        helper.is_staged = is_staged;
-        Ok(())
-    }
-
-    async fn commit(&mut self) -> Result<(), Error> {
-        let locks = Arc::clone(&self.locks);
-        let turn = locks.volumes.lock().await;
-        let helper = self.helper.as_mut().ok_or(Error::Protocol)?;
-        helper.call(&Request::Commit).await?;
-        let volumes = std::mem::take(&mut helper.prepared);
-        let is_staged = helper.is_staged;
-        if is_staged {
-            // A crash during the swap would leave a mixture of old and new files.
-            for volume in &volumes {
-                self.set_note(*volume, Note::Incomplete, true).await?;
-            }
-            self.locked_helper().await?.call(&Request::Swap).await?;
-        }
-        for volume in &volumes {
-            self.set_note(*volume, Note::Incomplete, false).await?;
-        }
-        drop(turn);
-        if is_staged {
-            for volume in volumes {
-                // The copy has succeeded in any case. If the old files stay, the next start removes them.
-                let _ = self.discard(volume).await;
-            }
-        }
-        if let Some(workload) = self.workloads.get(&self.id) {
-            workload.kept_bytes.send_replace(None);
-        }
-        Ok(())
-    }
-
-    async fn discard(&mut self, volume: VolumeId) -> Result<(), Error> {
-        let locks = Arc::clone(&self.locks);
-        let _turn = locks.volumes.lock().await;
-        self.locked_helper().await?.call(&Request::Discard(volume)).await?;
-        self.set_note(volume, Note::Staged, false).await
+        helper.begin(volumes, is_staged).await
     }
 
     async fn set_note(&self, volume: VolumeId, note: Note, is_set: bool) -> Result<(), Error> {
@@ -342,14 +262,14 @@ impl Session {
         Ok(())
     }
 
-    async fn helper(&mut self) -> Result<&mut Helper, Error> {
+    async fn helper(&mut self) -> Result<&mut provider::Helper, Error> {
         let locks = Arc::clone(&self.locks);
         let _turn = locks.volumes.lock().await;
         self.locked_helper().await
     }
 
     /// Starts the helper if there is none. The caller holds the lock on the volumes.
-    async fn locked_helper(&mut self) -> Result<&mut Helper, Error> {
+    async fn locked_helper(&mut self) -> Result<&mut provider::Helper, Error> {
         if self.helper.is_none() {
             let names = self.parts().await?.persistent;
             let plan = HelperPlan {
@@ -362,7 +282,7 @@ impl Session {
             };
             self.helper = Some(Box::pin(self.engine.start_helper(plan)).await.map_err(failed)?);
         }
-        self.helper.as_mut().ok_or(Error::Disconnected)
+        self.helper.as_mut().map(|helper| &mut helper.stream).ok_or(Error::Disconnected)
     }
 
     async fn parts(&self) -> Result<Parts, Error> {
@@ -378,6 +298,68 @@ impl Session {
 
     fn is_incomplete(&self, volume: VolumeId) -> bool {
         self.engine.has_note(&self.id, &self.name(volume), Note::Incomplete)
+    }
+}
+
+impl provider::Session for Session {
+    type Lock = OwnedMutexGuard<()>;
+
+    async fn respond(&mut self, request: Request) -> Response {
+        if self.paused_at.is_some_and(|since| now() - since > PAUSE_TIMEOUT) {
+            self.resume().await?;
+        }
+        match &request {
+            Request::KeepAlive | Request::Declare(_) => {}
+            Request::List => return self.list().await.map(Reply::Listing),
+            Request::Delete(volume) => self.delete(*volume).await?,
+            Request::Pause => self.pause().await?,
+            Request::Resume => self.end_pause().await?,
+            Request::Prepare(volumes) => self.prepare(volumes).await?,
+            Request::Stage(volumes) => self.stage(volumes).await?,
+            Request::Discard(volume) => self.discard(*volume).await?,
+            Request::Swap => return Err(Error::Protocol),
+            Request::Commit => {
+                provider::commit(self).await?;
+                if let Some(workload) = self.workloads.get(&self.id) {
+                    workload.kept_bytes.send_replace(None);
+                }
+            }
+            Request::StartScan(volume, _) if self.is_incomplete(*volume) => return Err(Error::Incomplete),
+            Request::Offer(_) | Request::Write(_) if self.engine.disk.spare() == 0 => return Err(Error::DiskFull),
+            Request::StartScan(..)
+            | Request::Scan { .. }
+            | Request::Read(_)
+            | Request::StartPass(_)
+            | Request::Offer(_)
+            | Request::Write(_)
+            | Request::EndPass => return self.helper().await?.call(&request).await,
+        }
+        Ok(Reply::Done)
+    }
+
+    fn running_helper(&mut self) -> Option<&mut provider::Helper> {
+        self.helper.as_mut().map(|helper| &mut helper.stream)
+    }
+
+    /// Another stream removes the helper before it writes.
+    async fn verify(&mut self) -> Result<Self::Lock, Error> {
+        let lock = Arc::clone(&self.locks.volumes).lock_owned().await;
+        self.running_helper().ok_or(Error::Protocol)?.call(&Request::Commit).await?;
+        Ok(lock)
+    }
+
+    async fn mark(&mut self, volumes: &[VolumeId], is_incomplete: bool) -> Result<(), Error> {
+        for volume in volumes {
+            self.set_note(*volume, Note::Incomplete, is_incomplete).await?;
+        }
+        Ok(())
+    }
+
+    async fn discard(&mut self, volume: VolumeId) -> Result<(), Error> {
+        let locks = Arc::clone(&self.locks);
+        let _turn = locks.volumes.lock().await;
+        self.locked_helper().await?.call(&Request::Discard(volume)).await?;
+        self.set_note(volume, Note::Staged, false).await
     }
 }
 
