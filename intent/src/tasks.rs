@@ -133,6 +133,11 @@ pub struct OwnInput {
 impl Worker {
     /// The ending of the input's archives with scattered files. They stay at the borrower, which sends each task its part.
     pub const SCATTERED: &str = ".scattered";
+
+    /// Returns whether the job has succeeded with the results of earlier jobs, and no longer has them.
+    pub fn has_released_results(&self) -> bool {
+        self.own_input.as_ref().is_some_and(|own| own.reference == self.input)
+    }
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

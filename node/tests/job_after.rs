@@ -11,7 +11,7 @@ use crate::{
     containers::{IMAGE, SETTINGS},
     jobs::{Lab, finish},
     metrics::traffic,
-    support::noise,
+    support::{noise, text},
 };
 
 async fn command(lab: &Lab, line: &str) -> Output {
@@ -75,7 +75,7 @@ async fn last_step_gets_the_results_of_all_earlier_steps_instead_of_stale_copies
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_step_of_a_chain_only_sends_what_is_new() {
-    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let Some(mut lab) = Lab::new(SETTINGS).await else { return };
     fs::write(lab.folder.join("genome"), noise("genome", 4 << 20)).unwrap();
     let first = "busybox head -c 4000000 /dev/urandom >state/large && busybox ln state/large state/twin";
     submit(&lab, "--name first --out state", first).await;
@@ -89,6 +89,17 @@ async fn each_step_of_a_chain_only_sends_what_is_new() {
     assert!(traffic(&lab.pair.borrower).await - sent < 1e6);
     let record = command(&lab, "job record third").await.stdout;
     assert!(record.contains("state/twin"), "{record}");
+    assert_eq!(command(&lab, "job list").await.stdout.matches("Succeeded").count(), 3);
+
+    // A job that has released the earlier results gets them again if it has lost its own.
+    let id = lab.pair.borrower.get("/v1/intents/second").await.unwrap();
+    for file in fs::read_dir(lab.pair.borrower.dir().join("results").join(text(&id, "id"))).unwrap() {
+        let _ = fs::write(file.unwrap().path(), "");
+    }
+    lab.pair.borrower.kill().await.unwrap();
+    lab.pair.borrower.start().await.unwrap();
+    let output = command(&lab, "job retry second").await;
+    assert_eq!(output.code, Some(0), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -146,7 +146,11 @@ impl Jobs {
 
     /// Adds the results of earlier jobs to the current version of the input, once the job has them.
     async fn add_earlier_results(&self, intent: &Intent, status: &mut RecordStatus) {
-        let Some(worker) = intent.worker().filter(|worker| worker.has_earlier_results) else { return };
+        let Some(worker) =
+            intent.worker().filter(|worker| worker.has_earlier_results && !worker.has_released_results())
+        else {
+            return;
+        };
         let current = worker.replacements.saturating_add(1);
         if let Some(version) = status.inputs.iter_mut().find(|input| input.version == current)
             && version.earlier_results.is_none()

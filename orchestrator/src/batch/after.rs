@@ -106,7 +106,8 @@ impl Batch {
         let size = size.next_multiple_of(STORAGE_STEP);
         let growth = size.saturating_sub(worker.earlier_size.unwrap_or(0));
         worker.earlier_size = worker.earlier_size.max(Some(size));
-        worker.own_input = Some(OwnInput { reference: std::mem::replace(&mut worker.input, input) });
+        let own = std::mem::replace(&mut worker.input, input);
+        worker.own_input = (own != worker.input).then_some(OwnInput { reference: own });
         worker.has_earlier_results = true;
         for component in &mut set.intent_mut().workloads {
             let storage = &mut component.workload.resources.storage;
@@ -121,9 +122,8 @@ impl Batch {
     /// Lets the library drop the earlier results of a job that has succeeded. If it has to run again, it waits for them anew.
     pub(super) fn release_earlier_results(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
         let Some(worker) = self.limits.worker.as_mut() else { return };
-        let Some(own) = worker.own_input.take() else { return };
-        worker.input = own.reference;
-        worker.has_earlier_results = false;
+        let Some(own) = &worker.own_input else { return };
+        worker.input.clone_from(&own.reference);
         for component in &mut set.intent_mut().workloads {
             component.tasks = Some(self.limits.clone());
         }

@@ -95,6 +95,10 @@ impl Batch {
             worker.own_input = None;
             worker.commit = commit;
         }
+        if let Some(worker) = intent.worker_mut().filter(|worker| worker.has_released_results()) {
+            worker.has_earlier_results = false;
+            worker.own_input = None;
+        }
         for component in intent.workloads.iter_mut().filter(|component| component.tasks.is_some()) {
             let workload = &mut component.workload;
             workload.resources.memory = memory.unwrap_or(workload.resources.memory);

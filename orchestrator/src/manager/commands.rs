@@ -223,7 +223,9 @@ impl Manager {
     fn retry(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, repair: Repair) -> Result<(), Refusal> {
         // New files need the results of the earlier jobs again.
         if let Some(state) = self.known_intent(&id)
-            && (repair.input.is_some() || state.intent().awaits_jobs())
+            && (repair.input.is_some()
+                || state.intent().awaits_jobs()
+                || state.intent().worker().is_some_and(crate::intent::Worker::has_released_results))
         {
             self.check_earlier_jobs(state.intent())?;
         }

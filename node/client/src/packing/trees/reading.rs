@@ -40,9 +40,14 @@ pub(super) struct Outcome {
     pub(super) changes: Option<Vec<u8>>,
 }
 
-/// The first name of each file that has several, and the number of the others so far.
+/// Finds the files that have several names.
 #[derive(Default)]
-struct FirstNames<'a>(BTreeMap<Stamp, (&'a Path, usize)>);
+struct FirstNames<'a> {
+    /// How often each path has been listed. A folder that is sent twice becomes two independent copies.
+    copies: BTreeMap<&'a Path, usize>,
+    /// The first name of each copy of a file, and the number of the others so far.
+    names: BTreeMap<(Stamp, usize), (&'a Path, usize)>,
+}
 
 impl Reading {
     pub(super) fn run(&self, output: &mut dyn FnMut(Packed) -> io::Result<()>) -> io::Result<Outcome> {
@@ -108,11 +113,14 @@ impl<'a> FirstNames<'a> {
         if !file.has_other_names {
             return None;
         }
-        if let Some((first, others)) = self.0.get_mut(&stamp).filter(|(_, others)| *others < Index::MAX_LINKS) {
+        let copy = self.copies.entry(&file.path).or_default();
+        *copy += 1;
+        let key = (stamp, *copy);
+        if let Some((first, others)) = self.names.get_mut(&key).filter(|(_, others)| *others < Index::MAX_LINKS) {
             *others += 1;
             return Some(*first);
         }
-        self.0.insert(stamp, (&file.name, 0));
+        self.names.insert(key, (&file.name, 0));
         None
     }
 }
@@ -149,6 +157,21 @@ mod tests {
     use std::os::unix::fs::FileExt as _;
 
     use super::*;
+
+    #[test]
+    fn a_folder_that_is_sent_twice_has_no_hard_links_between_its_copies() {
+        let stamp = Stamp { inode: (1, 1), size: 0, modified: (0, 0), changed: (0, 0) };
+        let file = |path: &str, name: &str| File {
+            path: path.into(),
+            name: name.into(),
+            has_other_names: true,
+            ..File::default()
+        };
+        let files = [file("a", "x/a"), file("b", "x/b"), file("a", "y/a"), file("b", "y/b")];
+        let mut first_names = FirstNames::default();
+        let found = files.each_ref().map(|file| first_names.find(file, stamp));
+        assert_eq!(found, [None, Some(Path::new("x/a")), None, Some(Path::new("y/a"))]);
+    }
 
     #[test]
     fn an_unchanged_file_is_not_read_but_an_edit_that_keeps_its_size_and_time_is_sent() {
