@@ -87,7 +87,7 @@ async fn each_step_of_a_chain_only_sends_what_is_new() {
     assert_eq!(command(&lab, "job wait third").await.code, Some(0));
     assert!(command(&lab, "job logs third").await.stdout.ends_with("twin\n4000000\n"));
     assert!(traffic(&lab.pair.borrower).await - sent < 1e6);
-    let record = command(&lab, "job record third").await.stdout;
+    let record = command(&lab, "job show third").await.stdout;
     assert!(record.contains("state/twin"), "{record}");
     assert_eq!(command(&lab, "job list").await.stdout.matches("Succeeded").count(), 3);
 

@@ -22,6 +22,7 @@
 //! | `tags.rs` | tells providers the tags of their borrowers' images |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
 //! | `folders.rs` | measures and removes the files of mounted folders, as the manager decides |
+//! | `idle.rs` | chooses the unused folders to remove |
 //! | `transfers.rs` | follows how far providers have got with the files of this node's workloads |
 //! | `arriving.rs` | streams the files of an image while they are being copied |
 //! | `senders.rs` | keeps borrowers from learning what others have sent |
@@ -38,6 +39,7 @@ mod copy;
 mod domain;
 mod folders;
 mod follow;
+mod idle;
 mod import;
 mod inputs;
 mod logins;
@@ -96,7 +98,7 @@ pub use self::{
     serve::Reader,
     workloads::{Borrowers, WorkloadLibrary},
 };
-use self::{allowances::size, blob_locks::BlobLocks};
+use self::{allowances::size, blob_locks::BlobLocks, idle::Idle};
 
 /// Bytes of a blob that are sent at once. Each read of a file passes through another thread.
 const BLOCK: usize = 256 << 10;
@@ -212,7 +214,7 @@ impl Library {
         Box::pin(async move {
             loop {
                 tokio::time::sleep(CLEAN_INTERVAL).await;
-                self.remove_unused_except(Store::clean, is_recent_input).await;
+                self.remove_unused_with(Store::clean, Idle::Expiring).await;
                 self.forget_unused().await;
                 self.release_spare_blobs().await;
             }
@@ -304,11 +306,10 @@ impl Library {
 
     /// Removes files that nothing needs; `clean` decides how soon.
     async fn remove_unused(&self, clean: Clean) {
-        self.remove_unused_except(clean, |_, _| false).await;
+        self.remove_unused_with(clean, Idle::Removed).await;
     }
 
-    /// Does the same, but keeps the folders of some manifests.
-    async fn remove_unused_except(&self, clean: Clean, stays: fn(&Store, Digest) -> bool) {
+    async fn remove_unused_with(&self, clean: Clean, idle: Idle) {
         let query = |managers: &agent::Managers, _| {
             // Later replicas need the same files, even if the revision has changed since.
             let wanted: Vec<_> = wanted_manifests(managers).collect();
@@ -324,8 +325,7 @@ impl Library {
             with_contents(&store, wanted, &mut needed);
             senders::with_copies(&store, sent, &mut needed);
             let mounted = with_contents(&store, mounted, &mut needed);
-            let mut unused = store.trees().into_iter().filter(|tree| !mounted.contains(tree) && !stays(&store, *tree));
-            unused.try_for_each(|tree| store.remove_tree(tree))?;
+            idle::folders(&store, idle, &mounted, &needed).into_iter().try_for_each(|tree| store.remove_tree(tree))?;
             clean(&store, now, &needed)
         };
         if let Err(error) = on_disk(cleaning).await {
@@ -386,12 +386,6 @@ fn may_replace(command: &library::Command) -> bool {
         | Ask(_)
         | Finish { .. } => false,
     }
-}
-
-/// Returns whether a folder is the input of a job, whose manifest hasn't expired yet. The user's next job usually needs most of it.
-fn is_recent_input(store: &Store, digest: Digest) -> bool {
-    let manifest = read_manifest(store, digest).and_then(|bytes| Manifest::parse(&bytes).ok());
-    manifest.and_then(|manifest| manifest.tree).is_some_and(|tree| !tree.files.is_empty())
 }
 
 fn read_manifest(store: &Store, digest: Digest) -> Option<Vec<u8>> {
