@@ -13,7 +13,7 @@ use crate::{
     piece::Piece,
 };
 
-/// Version 1 only differs in its [`Hash`](enum@Hash).
+/// Version 1 only differs in the function of its digests.
 const VERSION: u32 = 2;
 
 pub(super) struct Snapshot {
