@@ -1,4 +1,4 @@
-//! The metadata that travels with an entry.
+//! The metadata that is copied with an entry.
 
 use std::{
     ffi::OsStr,

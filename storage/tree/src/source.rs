@@ -37,7 +37,7 @@ pub struct Listed {
 }
 
 /// Visits paths in the order of [`Path`], so each folder comes before its contents. It passes over what disappears meanwhile, and
-/// can go on after an error. Every name of a file is a [`Kind::File`]: see [`HardLinks`].
+/// can continue after an error. Every name of a file is a [`Kind::File`]: see [`HardLinks`].
 pub struct Walk {
     source: Source,
     /// The current folder and those above it, with the names that are left.

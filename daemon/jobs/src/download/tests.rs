@@ -82,10 +82,10 @@ fn names_and_links_that_lead_outside_are_left_out_or_become_text() {
 
 #[test]
 fn later_job_gets_the_names_and_links_as_they_were() {
-    let result = result(1, &["out/../../up=a", "out/latest>/work/out/1", "out/.envrc=c"]);
+    let result = result(1, &["out/../../up=a", "out/latest>/srv/out/1", "out/.envrc=c"]);
     assert_eq!(
         members(&Download { is_for_user: false, ..sweep("out") }, &[result]).unwrap(),
-        ["job/out/1/.envrc=c", "job/out/1/latest>/work/out/1"]
+        ["job/out/1/.envrc=c", "job/out/1/latest>/srv/out/1"]
     );
 }
 

@@ -50,7 +50,7 @@ struct Progress {
     total: u64,
 }
 
-/// Keeps other attempts from a folder. Each blocking task has a share, since it goes on if its caller gives up.
+/// Locks a folder against other attempts. Each blocking task holds a clone, because it keeps running if its caller is cancelled.
 type Turn = Arc<[OwnedMutexGuard<()>; 2]>;
 
 /// A version whose batches are arriving.

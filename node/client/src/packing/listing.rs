@@ -41,7 +41,7 @@ pub struct File {
     pub mode: u32,
     /// The state of a regular file when it was listed.
     pub(crate) stamp: Option<Stamp>,
-    /// Whether it stays one file with its other names, if they travel too.
+    /// Whether it has hard links, which are preserved if they are uploaded too.
     pub(crate) has_other_names: bool,
 }
 

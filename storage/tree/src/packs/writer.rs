@@ -18,7 +18,7 @@ use crate::{
 pub enum Packed {
     /// The next pack is complete.
     Pack(Vec<u8>),
-    /// This many bytes needn't travel.
+    /// This many bytes don't need to be sent.
     Known(u64),
 }
 

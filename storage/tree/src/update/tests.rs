@@ -1,4 +1,4 @@
-//! Versions of a folder travel through packs into another folder.
+//! Tests of copying the versions of a folder through packs into another folder.
 
 use std::{
     fs::{File, Permissions},
