@@ -44,6 +44,13 @@ pub struct Index {
     space: u64,
 }
 
+/// An entry, with its place in the content and the digests of its chunks.
+pub struct Located<'a> {
+    pub entry: Entry,
+    pub offset: u64,
+    pub digests: &'a [ChunkDigest],
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Type {
     File = 0,
@@ -129,6 +136,15 @@ impl Index {
     /// Returns its entries in order. A hard link has neither a size nor attributes.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
         self.items().map(|item| item.entry())
+    }
+
+    pub fn located(&self) -> impl Iterator<Item = Located<'_>> {
+        self.items().map(|item| Located { entry: item.entry(), offset: item.place.content, digests: item.digests })
+    }
+
+    /// Returns what identifies this version.
+    pub fn digest(&self) -> kernel::Digest {
+        kernel::Digest(digest_of(&self.bytes))
     }
 
     /// Returns the length of its content.
@@ -233,11 +249,28 @@ pub(crate) fn chunk_size(file: u64) -> u64 {
 }
 
 pub(crate) fn chunk_lengths(file: u64) -> impl Iterator<Item = u64> {
-    let chunk = chunk_size(file);
-    (0..file).step_by(chunk as usize).map(move |start| chunk.min(file - start))
+    chunk_ranges(file).map(|range| range.end - range.start)
 }
 
-pub(crate) fn digest_of(bytes: &[u8]) -> ChunkDigest {
+/// Returns where the chunks are in a file of this size.
+pub fn chunk_ranges(file: u64) -> impl Iterator<Item = Range<u64>> {
+    let chunk = chunk_size(file);
+    (0..file).step_by(chunk as usize).map(move |start| start..file.min(start + chunk))
+}
+
+/// Reads a file of this size, and returns the digests of its chunks.
+pub fn digests_of(file: u64, content: &mut dyn io::Read) -> io::Result<Vec<ChunkDigest>> {
+    let mut digests = Vec::new();
+    let mut chunk = Vec::new();
+    for length in chunk_lengths(file) {
+        chunk.resize(length as usize, 0);
+        content.read_exact(&mut chunk)?;
+        digests.push(digest_of(&chunk));
+    }
+    Ok(digests)
+}
+
+pub fn digest_of(bytes: &[u8]) -> ChunkDigest {
     blake3::hash(bytes).into()
 }
 

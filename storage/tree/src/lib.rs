@@ -33,9 +33,9 @@ mod update;
 pub use archive::Kind;
 pub use attributes::{Attributes, Extended};
 pub use entry::Entry;
-pub use index::{ChunkDigest, Index, Outline};
+pub use index::{ChunkDigest, Index, Located, Outline, chunk_ranges, digest_of, digests_of};
 pub use packs::{
-    Changes, Extent, Extents, Listing, Moving, PackWriter, Packed, Places, Repacking, Salt, implied_folders,
+    Changes, Extent, Extents, Listing, Moving, PackWriter, Packed, Places, Repacking, Salt, Stored, implied_folders,
 };
 pub use root::{Root, open_folder};
 pub use sink::{MAX_DEPTH, Sink};

@@ -9,6 +9,7 @@
 
 mod changes;
 mod listing;
+mod stored;
 mod writer;
 
 use std::{collections::BTreeMap, io, ops::Range};
@@ -16,6 +17,7 @@ use std::{collections::BTreeMap, io, ops::Range};
 pub use self::{
     changes::Changes,
     listing::{Listing, Places, implied_folders},
+    stored::Stored,
     writer::{PackWriter, Packed},
 };
 use crate::index::{invalid, take};

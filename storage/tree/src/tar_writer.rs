@@ -151,6 +151,6 @@ impl Entry {
     }
 }
 
-fn padding(size: u64) -> &'static [u8] {
+pub(crate) fn padding(size: u64) -> &'static [u8] {
     &[0; BLOCK as usize][..(size.next_multiple_of(BLOCK) - size) as usize]
 }

@@ -25,7 +25,10 @@ impl Changes {
     /// The most bytes of the changes to any tree. An extent is shorter than the digest of its first chunk.
     pub const MAX_BYTES: u64 = 2 * Index::MAX_BYTES;
 
-    pub(super) fn new(base: &Index, index: &Index, extents: Extents) -> Self {
+    /// The number of the first new pack in the extents.
+    pub const NEW_PACK: u32 = BASE + 1;
+
+    pub fn new(base: &Index, index: &Index, extents: Extents) -> Self {
         let outline = Outline::of(index);
         let missing = outline.missing(base).into_iter();
         let pages: Vec<_> = missing.map(|range| &index.as_bytes()[range.start as usize..range.end as usize]).collect();

@@ -71,6 +71,11 @@ impl Listing {
         Ok(())
     }
 
+    /// Adds or replaces a file whose digests are known.
+    pub fn insert_known(&mut self, entry: &Entry, digests: Vec<ChunkDigest>) {
+        self.0.insert(entry.path.clone(), Node::new(entry, digests));
+    }
+
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
         self.0.keys().map(PathBuf::as_path)
     }
@@ -146,6 +151,11 @@ impl Node {
 }
 
 impl Places {
+    /// Returns the chunks of a base, as [`super::Changes`] refer to them.
+    pub fn of_base(base: &Index) -> Self {
+        Self(base.chunks().map(|(digest, range)| (*digest, (super::changes::BASE, range.start))).collect())
+    }
+
     /// Adds the chunks of a stored tree, whose packs are numbered from `first_pack` on.
     pub fn add_tree(&mut self, index: &Index, extents: &Extents, first_pack: u32) -> io::Result<()> {
         for (digest, range) in index.chunks() {
