@@ -228,6 +228,17 @@ impl CopyReport {
         Ok(())
     }
 
+    /// Copies the checkpoint of a task, which may be saving others meanwhile.
+    fn checkpoint(&mut self, from: &Path, to: &Path) -> anyhow::Result<()> {
+        let Ok(folder) = File::open(from) else { return Ok(()) };
+        // While it is locked, the daemon removes no packs.
+        let _ = folder.lock_shared();
+        fs::create_dir_all(to).with_context(|| format!("cannot create {}", to.display()))?;
+        // The version comes first, so that all the packs that it names are there.
+        self.file(&from.join("kept"), &to.join("kept"))?;
+        self.folder(from, to).map(drop)
+    }
+
     /// Copies the results and checkpoints of all jobs.
     fn results(&mut self, from: &DataDir, to: &DataDir) -> anyhow::Result<()> {
         if !exists(&from.results())? {
@@ -243,6 +254,9 @@ impl CopyReport {
             self.file(&from.join("journal"), &to.join("journal"))?;
             for name in ["archives", "checkpoints"] {
                 self.folder(&from.join(name), &to.join(name))?;
+            }
+            for task in fs::read_dir(from.join("saved")).into_iter().flatten().flatten() {
+                self.checkpoint(&task.path(), &to.join("saved").join(task.file_name()))?;
             }
             self.results += 1;
         }

@@ -142,8 +142,9 @@ async fn a_job_keeps_its_variables_its_record_and_its_checkpoint() {
     let origin = json!({ "each": ["n=1,2"], "variables": ["TOKEN"], "mounts": { "/words": { "source": "./words" } } });
     let expected = json!({ "status": { "origin": origin, "inputs": [{ "sources": ["input"] }] } });
     assert!(holds(&record, &expected), "{record:#}");
-    let checkpoint = node.jobs.checkpoints(train).into_values().next().unwrap();
-    assert_eq!(file_in(&fs::read(checkpoint).unwrap(), "epoch"), "3\n");
+    let mut checkpoint = Vec::new();
+    node.jobs.checkpoints(train, 1).kept().unwrap().write_archive(&mut checkpoint).unwrap();
+    assert_eq!(file_in(&checkpoint, "epoch"), "3\n");
     node.end().await.unwrap();
 }
 

@@ -96,6 +96,9 @@ pub struct Worker {
     /// Whether a task sees what the earlier ones in its slot have left.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub shared_folder: bool,
+    /// Whether a task that runs again continues in its working folder.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub resume: bool,
     /// Whether the input has a file for the standard input of the tasks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stdin: bool,
@@ -108,9 +111,15 @@ pub struct Worker {
     /// Whether the input files that the values name are only sent to their own tasks.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub scatter: bool,
-    /// The jobs that must succeed before this one starts. Their results become part of its input.
+    /// The jobs that must succeed before this one starts, unless they may fail. Their results become part of its input.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<IntentId>,
+    /// Those of these jobs that only have to end.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub may_fail: Vec<IntentId>,
+    /// The paths and patterns that were read on the user's machine, for the values or a mount. The results must not change them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub read_early: Vec<String>,
     /// Whether the node has added those results to `input`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_earlier_results: bool,
@@ -224,9 +233,15 @@ impl Intent {
         self.input().into_iter().chain(own)
     }
 
-    /// Returns the jobs that must succeed before its job starts.
+    /// Returns the jobs that must end before its job starts.
     pub fn earlier_jobs(&self) -> &[IntentId] {
         self.worker().map_or(&[], |worker| worker.after.as_slice())
+    }
+
+    /// Returns those of its earlier jobs that must succeed, rather than only end.
+    pub fn required_jobs(&self) -> impl Iterator<Item = &IntentId> {
+        let may_fail = self.worker().map_or(&[][..], |worker| &worker.may_fail);
+        self.earlier_jobs().iter().filter(|job| !may_fail.contains(job))
     }
 
     /// Returns whether its job can't start, because its input still lacks the results of earlier jobs.
@@ -410,7 +425,7 @@ impl Component {
     /// Returns the settings for its workers; `None` if it has none.
     pub fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
         let tasks = self.tasks.as_ref()?;
-        let Worker { out, setup, .. } = tasks.worker.as_ref()?;
+        let Worker { out, setup, resume, .. } = tasks.worker.as_ref()?;
         let command = self.command();
         Some(Brief {
             key: key(intent),
@@ -418,6 +433,7 @@ impl Component {
             out: out.iter().map(|out| out.for_worker(&command)).collect(),
             setup: setup.clone(),
             time: self.workload.wall,
+            resumes: *resume,
             storage: self.workload.resources.storage.to_units(),
             lease,
             return_address: None,

@@ -14,7 +14,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use crate::{
     containers::SETTINGS,
     jobs::{Lab, finish},
-    support::{rows, text},
+    support::{ask_until, rows, text},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,4 +163,41 @@ async fn download_of_a_single_task_has_what_fetch_writes() {
     finish(lab.program(&["job", "wait", "batch"])).await;
     compare_download(&lab).await;
     assert_eq!(lab.read("link"), "text\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_beside_the_outputs_are_named_and_survive_a_delete_until_they_are_fetched() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let script = "echo 1 >results/score; echo 2 >model; echo 3 >$TOMBOLO_CHECKPOINT/state";
+    let output = finish(lab.run("--out results", script)).await;
+    assert!(output.stderr.contains("model") && output.stderr.contains("--all"), "{output:?}");
+    assert!(!lab.folder.join("model").exists());
+    let refusal = finish(lab.program(&["delete", "batch"])).await;
+    assert!(refusal.code != Some(0) && refusal.stderr.contains("--delete-data"), "{refusal:?}");
+
+    finish(lab.program(&["job", "fetch", "--all", "batch"])).await;
+    assert_eq!(["model", "checkpoints/batch/1/state"].map(|file| lab.read(file)), ["2\n", "3\n"]);
+    lab.pair.borrower.expect(&["delete", "batch"]).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn following_fetch_extends_the_log_of_a_running_task_in_place() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let script = "exec 3>results/log; echo 1 >&3; until [ -e go ]; do busybox sleep 0.1; done; echo 2 >&3; \
+                  exec busybox sleep 600";
+    finish(lab.run("--detach --out results", script)).await;
+    let mut follower = lab.program(&["job", "fetch", "--follow", "batch"]).spawn().unwrap();
+    let log = lab.folder.join("results/log");
+    let until = async |text: &str| {
+        ask_until(|| async { fs::read_to_string(&log).ok().filter(|found| found == text) }).await;
+        log.metadata().unwrap().ino()
+    };
+    let first = until("1\n").await;
+    lab.write("go", "");
+    let output = finish(lab.program(&["cp", "go", "batch:go"])).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(until("1\n2\n").await, first);
+    finish(lab.program(&["job", "stop", "batch"])).await;
+    follower.wait().await.unwrap();
+    assert_eq!(lab.read("results/log"), "1\n2\n");
 }

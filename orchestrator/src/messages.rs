@@ -263,6 +263,8 @@ pub struct Repair {
     pub time: Option<Span>,
     /// The storage of each slot, including the input.
     pub storage: Option<Quantity>,
+    /// Whether the tasks continue in their working folders from now on.
+    pub resumes: bool,
     /// A bundle with new registry logins, and whether other nodes may get them.
     pub logins: Option<(kernel::Digest, bool)>,
 }

@@ -200,6 +200,8 @@ pub struct TasksView {
     /// The jobs that must succeed before it starts.
     #[serde(default)]
     pub after: Vec<IntentId>,
+    /// Whether it is waiting for them.
+    pub is_waiting: bool,
     /// The name of a later job that waits for its results.
     #[serde(default)]
     pub awaited_by: Option<String>,

@@ -86,6 +86,9 @@ pub struct Brief {
     pub setup: Option<String>,
     /// The longest time of a task.
     pub time: Option<Span>,
+    /// Whether a task continues in its working folder when it runs again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resumes: bool,
     /// The bytes of the contract's storage.
     pub storage: u64,
     /// The lease of the borrower's contracts. A worker without tasks ends after so long without its borrower.

@@ -24,7 +24,7 @@ use super::{
     submission::{applications, local_images, manifests, uploads},
     workloads::{
         backups, explain, inside, intents,
-        jobs::{self, records, tasks},
+        jobs::{self, archives, checkpoints, records, tasks},
         lifecycle, logs,
         measurements::{gpus, ps, usage},
         ports, scale, volumes,
@@ -173,12 +173,16 @@ fn jobs() -> Routes {
         .add(&CALLS.tasks, tasks::list)
         .add(&CALLS.task, tasks::show)
         .add(&CALLS.results, jobs::results)
-        .add(&CALLS.result_archive, jobs::archive)
+        .add(&CALLS.result_archive, archives::archive)
+        .add(&CALLS.result_files, archives::files)
+        .add(&CALLS.unfetched_files, checkpoints::unfetched)
         .add(&CALLS.download, tasks::download)
         .add(&CALLS.scattered, jobs::scattered)
         .add(&CALLS.shell_options, jobs::shell_options)
-        .add(&CALLS.stored_results, jobs::stored)
-        .add(&CALLS.checkpoint, jobs::checkpoint)
+        .add(&CALLS.stored_results, checkpoints::stored)
+        .add(&CALLS.checkpoint, checkpoints::checkpoint)
+        .add(&CALLS.preview, checkpoints::preview)
+        .add(&CALLS.preview_content, checkpoints::content)
         .add(&CALLS.task_output, jobs::output)
         .add(&CALLS.raw_task_output, jobs::raw_output)
         .add(&CALLS.results_fetched, jobs::fetched)

@@ -45,7 +45,8 @@ const OPERATE: &str = "
     GET    /v1/intents/{id}/results /v1/intents/{id}/results/{digest} /v1/intents/{id}/download
     GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task} /v1/intents/{id}/connect
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
-    GET    /v1/intents/{id}/output/raw
+    GET    /v1/intents/{id}/output/raw /v1/intents/{id}/results/{digest}/files /v1/intents/{id}/unfetched
+    GET    /v1/intents/{id}/previews/{task} /v1/intents/{id}/previews/{task}/content
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
     POST   /v1/intents/{id}/stop /v1/intents/{id}/retry /v1/intents/{id}/fetched
     POST   /v1/intents/{id}/services/stop /v1/intents/{id}/services/start /v1/intents/{id}/move

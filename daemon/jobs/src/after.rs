@@ -3,6 +3,7 @@
 //! The results of a job are the files of its download, under their own names. They replace those of older jobs, and the job's own. The new
 //! input is a tree that refers to the chunks of the previous one, so each step of a chain only reads the results of the step before it.
 
+mod conflicts;
 mod packing;
 
 use std::{
@@ -27,7 +28,10 @@ use rear_proto::library::Reference;
 use tokio::time::sleep;
 use tree::{ChunkDigest, Index, Listing, input, tar_file};
 
-use self::packing::{Files, Packing, Version};
+use self::{
+    conflicts::ReadTooEarly,
+    packing::{Files, Packing, Version},
+};
 use crate::{
     Jobs,
     download::{self, Download, Replaced},
@@ -62,7 +66,10 @@ impl Jobs {
         let result = self.add_results(intent, original.as_deref(), &jobs, &mut passed).await;
         let input = result.as_ref().ok().map(|(input, _)| input.clone());
         let result = result.map(|(input, size)| Gathered { input: Some(input.to_string()), size });
-        let result = result.map_err(|error| format!("{error:#}"));
+        let result = result.map_err(|error| match error.downcast_ref::<ReadTooEarly>() {
+            Some(_) => error.to_string(),
+            None => format!("{error:#}; to try again, run `tombolo job retry {intent}`"),
+        });
         report(&self.0.parts.agent, intent, ExecutorReport::Gathered { original, result }).await;
         if let Err(error) = self.store_record(intent, None).await {
             tracing::warn!(%intent, %error, "cannot add the results of earlier jobs to the record of a job");
@@ -85,6 +92,12 @@ impl Jobs {
     ) -> anyhow::Result<(Reference, u64)> {
         let library = self.0.parts.library.as_ref().context("this node has no library")?;
         let user = self.0.parts.agent.read(move |managers, _| managers.orchestrator.definition(&intent)?.user).await?;
+        let read_early = self
+            .0
+            .parts
+            .agent
+            .read(move |managers, _| Some(managers.orchestrator.definition(&intent)?.worker()?.read_early.clone()));
+        let read_early = read_early.await?.unwrap_or_default();
         let salt = library.input_salt(user).await.map_err(refused)?;
         let mut packing = Packing { library, user, salt, input: NewInput::default() };
 
@@ -127,6 +140,7 @@ impl Jobs {
             }
             files.push(PublishedFile { name, digest });
         }
+        conflicts::check(&read_early, &own, &folder, &replaced)?;
         folder.extend(own.without(|path| replaced.contains(path)));
 
         let versions = download::stream(move |output| Ok(serde_json::to_writer(output, &versions)?));
@@ -140,7 +154,7 @@ impl Jobs {
         Ok((input, size))
     }
 
-    /// Returns the results of a job that has succeeded, after storing the chunks that the input lacks of those that aren't `replaced`.
+    /// Returns the results of a job that has ended, after storing the chunks that the input lacks of those that aren't `replaced`.
     async fn pack_results(
         &self,
         packing: &mut Packing<'_>,

@@ -1,10 +1,10 @@
 //! Single requests to a worker: the archives that it needs, and the output of a running task.
 
-use std::{io, path::Path, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use daemon_channels::expose::Opener;
 use driver::Stream;
-use futures::future::BoxFuture;
+use futures::{TryStreamExt as _, future::BoxFuture};
 use kernel::Key;
 use rear_proto::tasks::WORKER_PORT;
 use serde::{Serialize, de::DeserializeOwned};
@@ -16,6 +16,8 @@ use vfabric::messages::Target;
 use worker::messages::{Call, MAX_MESSAGE, MAX_OUTPUT, Opening, OutputPart, SUPPLY_BYTES, Supply, WINDOW, encode};
 
 use crate::{
+    checkpoints::Version,
+    download,
     live::Live,
     scattered::{self, Scattered},
 };
@@ -96,13 +98,16 @@ impl Worker {
         timeout(OUTPUT_TIMEOUT, reading).await?
     }
 
-    /// Sends the checkpoint of a task.
-    pub(crate) async fn restore(&self, task: u32, checkpoint: &Path) -> io::Result<()> {
-        let file = tokio::fs::File::open(checkpoint).await?;
-        let size = file.metadata().await?.len();
-        let mut stream = self.call(Call::Restore { task, size }).await?;
-        send(file, size, &mut stream).await?;
-        let is_whole: bool = timeout(PAUSE_TIMEOUT, read(&mut stream)).await??;
+    /// Sends the checkpoint of a task. Fails with `InvalidData` if that is damaged.
+    pub(crate) async fn restore(&self, task: u32, checkpoint: Version) -> io::Result<()> {
+        let index = checkpoint.index_entry()?;
+        let size = index.len() as u64 + checkpoint.description.size;
+        let mut stream = self.call(Call::Restore { task, size }).await.map_err(io::Error::other)?;
+        let mut pieces = download::stream(move |to| to.write_all(&index).and_then(|()| checkpoint.write_archive(to)));
+        while let Some(piece) = pieces.try_next().await? {
+            send(&piece[..], piece.len() as u64, &mut stream).await.map_err(io::Error::other)?;
+        }
+        let is_whole: bool = timeout(PAUSE_TIMEOUT, read(&mut stream)).await?.map_err(io::Error::other)?;
         if is_whole { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
     }
 }

@@ -25,6 +25,7 @@ pub(crate) fn missing(folder: &Folder, ended: &[Ended], suspect: Option<Digest>)
             stored.insert((end.attempt.task, end.failure.map(|_| end.attempt.number)));
         } else if end.failure.is_none() {
             folder.withdraw(position.start)?;
+            folder.checkpoints(end.attempt.task).remove()?;
         }
     }
     Ok(ended.iter().filter(|end| !stored.contains(end)).map(|(task, _)| *task).collect())

@@ -76,21 +76,21 @@ impl Download {
         if table.is_empty() {
             return Ok(tree.finish()?);
         }
-        if let Some(main) = destinations.main() {
-            tree.add_text(&main.join(TABLE), table.text("", self.record.as_ref()).as_bytes())?;
-            if let Some(record) = &self.record {
-                tree.add_text(&main.join(RECORD), record_text(record)?.as_bytes())?;
-            }
+        let table = table.text("", self.record.as_ref());
+        let record = self.record.as_ref().map(record_text).transpose()?;
+        let texts = Vec::from_iter([&*table].into_iter().chain(record.as_deref()));
+        let main = destinations.main();
+        for (path, text) in main.iter().flat_map(|main| [TABLE, RECORD].map(|name| main.join(name))).zip(&texts) {
+            tree.add_text(&path, text.as_bytes())?;
         }
         for (root, is_numbered) in destinations.roots() {
             tree.replaced.numbered.insert(root.join(FAILED));
             if is_numbered {
                 tree.replaced.numbered.insert(root.clone());
             }
-            tree.add_text(
-                &root.join(OWNER),
-                owner_text(self.job, if is_numbered { self.count } else { 0 }).as_bytes(),
-            )?;
+            let texts = if main.as_ref() == Some(&root) { &texts[..] } else { &[] };
+            let owner = owner_text(self.job, if is_numbered { self.count } else { 0 }, texts);
+            tree.add_text(&root.join(OWNER), owner.as_bytes())?;
         }
         for offset in offsets {
             let entry = index::entry_at(folder, offset)?.context("a stored result is damaged")?;

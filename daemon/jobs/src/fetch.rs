@@ -4,9 +4,11 @@ use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::Path,
+    sync::Arc,
     time::Duration,
 };
 
+use futures::StreamExt as _;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _, BufWriter},
     task::spawn_blocking,
@@ -14,11 +16,13 @@ use tokio::{
 };
 use worker::{
     archive::Hashing,
-    messages::{Call, Packed},
+    messages::{Call, Overlap, Packed},
 };
 
 use crate::{
     calls::{PAUSE_TIMEOUT, PIECE, Worker},
+    checkpoints::Version,
+    download,
     live::Spool,
     streams::{self, BLOCK},
 };
@@ -32,6 +36,12 @@ const HEADERS: u64 = 8 * BLOCK;
 /// Less live output arrives sooner than the responses to two further requests.
 const MIN_SPOOL: u64 = 64 << 10;
 
+/// The parts of a result that have arrived with its checkpoint.
+pub(crate) struct Known {
+    pub(crate) checkpoint: Arc<Version>,
+    pub(crate) overlaps: Vec<Overlap>,
+}
+
 /// A partly downloaded archive, with a running digest.
 struct Part {
     file: BufWriter<tokio::fs::File>,
@@ -44,13 +54,23 @@ impl Worker {
     ///
     /// # Errors
     /// If this node's disk fails.
-    pub(crate) async fn fetch(&self, id: u64, archive: Packed, path: &Path, whole: &Path) -> io::Result<bool> {
+    pub(crate) async fn fetch(
+        &self,
+        id: u64,
+        archive: Packed,
+        path: &Path,
+        whole: &Path,
+        mut known: Option<&Known>,
+    ) -> io::Result<bool> {
         let mut spool = self.live.take(id).await.filter(|spool| spool.size() >= MIN_SPOOL);
         loop {
             let mut part = Part::open(path).await?;
-            let has_earlier_bytes = part.size() > 0 || spool.is_some();
+            let has_earlier_bytes = part.size() > 0 || spool.is_some() || known.is_some();
             if let Some(spool) = spool.take() {
                 self.receive_around(id, archive, spool, path, &mut part).await?;
+            }
+            if let Some(known) = known.take() {
+                self.receive_between(id, archive, known, &mut part).await?;
             }
             self.receive(id, archive.size, &mut part).await?;
             let is_complete = part.size() >= archive.size;
@@ -85,6 +105,26 @@ impl Worker {
                 part.append(file.take(known_end - part.size())).await?;
             }
             next_member = extent.end.min(archive.size).next_multiple_of(BLOCK);
+        }
+        Ok(())
+    }
+
+    /// Continues an archive up to the last of its files that the checkpoint has, and takes those from there.
+    async fn receive_between(&self, id: u64, archive: Packed, known: &Known, part: &mut Part) -> io::Result<()> {
+        for overlap in &known.overlaps {
+            self.receive(id, overlap.result.min(archive.size), part).await?;
+            let end = overlap.result.saturating_add(overlap.length).min(archive.size);
+            if !(overlap.result..end).contains(&part.size()) {
+                continue;
+            }
+            let start = overlap.checkpoint.saturating_add(part.size() - overlap.result);
+            let range = start..start.saturating_add(end - part.size());
+            let checkpoint = Arc::clone(&known.checkpoint);
+            let mut pieces = download::stream(move |to| checkpoint.tree.copy(range, to));
+            // The worker sends what can't be read here.
+            while let Some(Ok(piece)) = pieces.next().await {
+                part.write(&piece).await?;
+            }
         }
         Ok(())
     }
@@ -132,10 +172,14 @@ impl Part {
             if count == 0 {
                 return Ok(true);
             }
-            self.file.write_all(&piece[..count]).await?;
-            self.hashing.write_all(&piece[..count])?;
+            self.write(&piece[..count]).await?;
         }
         Ok(false)
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all(bytes).await?;
+        self.hashing.write_all(bytes)
     }
 
     /// Moves a complete copy to its place on the disk, or removes a damaged one.

@@ -20,15 +20,18 @@
 //! | `download.rs` | joins the results of all tasks into one archive |
 //! | `after.rs` | adds the results of earlier jobs to the input of a job |
 //! | `upload.rs` | stores files for that input |
-//! | `check.rs`, `checksum.rs` | finds results that are missing or damaged; damaged checkpoints |
+//! | `check.rs` | finds results that are missing or damaged |
+//! | `checkpoints.rs` | stores the checkpoints of a task |
+//! | `files.rs` | lists the files in results |
 
 mod after;
 mod calls;
 mod check;
-mod checksum;
+mod checkpoints;
 mod delivery;
 mod download;
 mod fetch;
+mod files;
 mod hold;
 mod index;
 mod job;
@@ -67,13 +70,18 @@ use rear_proto::{
 use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
-use worker::messages::{Assignment, Details, MAX_OUTPUT, Outcome, Packed, new_id};
+use worker::messages::{Assignment, Call, Details, MAX_OUTPUT, Outcome, Packed, new_id};
 
-pub use worker::values::{VALUES_FILE, Values};
+pub use worker::{
+    delta::{Stage, Tally},
+    values::{VALUES_FILE, Values},
+};
 
 pub use self::{
     calls::LiveOutput,
+    checkpoints::{Checkpoints, Description},
     download::{Download, stream as stream_written},
+    files::chunks_in,
     hold::hold_worker,
     store::{Entry, Page},
     tail::Tail,
@@ -130,6 +138,9 @@ struct Served {
 
 impl Jobs {
     pub fn new(parts: Parts) -> Self {
+        for entry in fs::read_dir(&parts.folder).into_iter().flatten().flatten() {
+            Folder(entry.path()).migrate();
+        }
         let inputs = Arc::new(Inputs::new(parts.agent.clone(), parts.library.clone()));
         Self(Arc::new(Inner {
             parts,
@@ -213,7 +224,10 @@ impl Jobs {
             worker::archive::of_output(streams.each_ref().map(String::as_bytes)).ok().filter(|_| !lines.is_empty());
         let archive = bytes.as_ref().map(|bytes| Packed { size: bytes.len() as u64, digest: Digest::of(bytes) });
         let started: Time = self.0.parts.clock.read() - end.duration;
-        let details = Details { is_interrupted, has_whole_output: end.failure.is_none(), ..Details::default() };
+        let checkpoint = self.checkpoints(intent, end.attempt.task).describe().filter(|_| end.failure.is_some());
+        let is_resumable = checkpoint.is_some_and(|checkpoint| checkpoint.is_resumed(false));
+        let details =
+            Details { is_interrupted, is_resumable, has_whole_output: end.failure.is_none(), ..Details::default() };
         let outcome = Outcome { run: new_id(), end, started, value: String::new(), archive, details };
         self.job(intent).record(Entry { outcome, node, inline: bytes.unwrap_or_default() });
     }
@@ -268,10 +282,41 @@ impl Jobs {
         Box::pin(self.0.inputs.paths(intent))
     }
 
-    /// Returns the path of each task's latest checkpoint.
-    pub fn checkpoints(&self, intent: IntentId) -> BTreeMap<u32, PathBuf> {
+    pub fn checkpoints(&self, intent: IntentId, task: u32) -> Checkpoints {
+        self.folder(intent).checkpoints(task)
+    }
+
+    /// Describes the checkpoint of each task that has one.
+    pub async fn describe_checkpoints(&self, intent: IntentId) -> BTreeMap<u32, Description> {
         let folder = self.folder(intent);
-        folder.checkpoints().into_iter().map(|task| (task, folder.checkpoint(task))).collect()
+        tokio::task::spawn_blocking(move || folder.describe_checkpoints()).await.unwrap_or_default()
+    }
+
+    /// Counts the files in the latest result of each task.
+    ///
+    /// # Errors
+    /// If the journal can't be read.
+    pub async fn count_files(&self, intent: IntentId) -> io::Result<daemon_schema::FileCount> {
+        self.settled(intent).await;
+        let folder = self.folder(intent);
+        tokio::task::spawn_blocking(move || files::count(&folder)).await?
+    }
+
+    /// Asks the worker of a replica for a preview of a task's outputs, without waiting.
+    pub fn request_preview(&self, intent: IntentId, workload: &str, task: u32) {
+        let Some(worker) = self.worker(intent, workload) else { return };
+        let Parts { tasks, stop, .. } = &self.0.parts;
+        // If this fails, the caller's next request repeats it.
+        let asking = async move {
+            let mut stream = worker.call(Call::Preview { task }).await?;
+            tokio::time::timeout(calls::PAUSE_TIMEOUT, calls::read::<()>(&mut stream)).await?
+        };
+        tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(asking)));
+    }
+
+    fn worker(&self, intent: IntentId, workload: &str) -> Option<Worker> {
+        let slots = self.0.slots.lock();
+        slots.values().find(|slot| slot.intent == intent && slot.workload == workload).map(|slot| slot.worker.clone())
     }
 
     /// Returns stored results in the order of their arrival, from a cursor on; only those of `task`, if it names one. Waits up to
@@ -400,11 +445,7 @@ impl Jobs {
         from: [u64; 2],
     ) -> BoxFuture<'static, io::Result<Option<LiveOutput>>> {
         let job = self.job(intent);
-        let slots = self.0.slots.lock();
-        let worker = slots
-            .values()
-            .find(|slot| slot.intent == intent && slot.workload == workload)
-            .map(|slot| slot.worker.clone());
+        let worker = self.worker(intent, workload);
         Box::pin(async move {
             let Some(worker) = worker else { return Ok(None) };
             let Some(output) = worker.output(task, run, from).await? else { return Ok(None) };

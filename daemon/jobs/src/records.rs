@@ -120,6 +120,7 @@ impl Jobs {
         }
         status.sweep_of_one = tasks.sweep_of_one;
         status.after = intent.earlier_jobs().to_vec();
+        status.after_any = intent.worker().map(|worker| worker.may_fail.clone()).unwrap_or_default();
         self.add_earlier_results(&intent, &mut status).await;
         // The stored values remain if the input is lost. Otherwise all secrets are hidden together, so that each gets its own name.
         if let Some(input) = intent.input()
@@ -170,6 +171,7 @@ fn new_status(id: IntentId, arrived: Time) -> RecordStatus {
         id,
         submitted: format!("{time:.3}"),
         after: Vec::new(),
+        after_any: Vec::new(),
         values: Vec::new(),
         sweep_of_one: false,
         hidden: BTreeMap::new(),

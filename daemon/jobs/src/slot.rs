@@ -13,10 +13,12 @@ use rear_proto::{
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader, split},
     sync::{Semaphore, mpsc, watch},
+    task::spawn_blocking,
     time::{sleep, timeout},
 };
 use worker::{
     archive::max_size,
+    delta::Stage,
     messages::{
         Assignment, Call, Hello, MAX_INLINE, Order, Outcome, Packed, Report, VERSION, WINDOW, heartbeat, new_id,
     },
@@ -24,7 +26,8 @@ use worker::{
 
 use crate::{
     calls::{Worker, read, read_bytes, supply, write},
-    checksum,
+    checkpoints::Version,
+    fetch::Known,
     job::{Job, News},
     scattered::Inputs,
     store::Entry,
@@ -46,8 +49,13 @@ const STALLED_AFTER: u32 = 3;
 
 /// An archive that needs a request of its own.
 enum Wanted {
-    Result(Box<Outcome>, Packed),
-    Checkpoint { task: u32, id: u64, archive: Packed },
+    /// With the bytes of a small archive, if only the checkpoint is missing.
+    Result(Box<Outcome>, Vec<u8>),
+    Checkpoint {
+        task: u32,
+        id: u64,
+        archive: Packed,
+    },
 }
 
 /// Why a connection has ended.
@@ -77,8 +85,6 @@ pub(crate) struct SlotSession {
     running: Mutex<Option<Attempt>>,
     /// The state of the transfers that the agent knows.
     transfer: Mutex<Transfer>,
-    /// Held while a checkpoint is fetched, so that an older one never replaces a task's last one.
-    saving: tokio::sync::Mutex<()>,
 }
 
 impl SlotSession {
@@ -100,7 +106,6 @@ impl SlotSession {
             permits: Arc::new(Semaphore::new(WINDOW / 4)),
             running: Mutex::default(),
             transfer: Mutex::default(),
-            saving: tokio::sync::Mutex::default(),
         }
     }
 
@@ -135,13 +140,13 @@ impl SlotSession {
         // At most the results in the worker's window, and a checkpoint for each, wait in these.
         let (confirm, confirmed) = mpsc::channel(2 * WINDOW);
         let (want, wanted) = mpsc::channel(2 * WINDOW);
-        let (plan, planned) = mpsc::channel(1);
+        let (order, orders) = mpsc::channel(1);
         let Err(end) = tokio::select! {
             end = self.receive(&mut reader, &confirm, want) => end,
-            end = self.fetch(wanted, &confirm) => end,
-            end = self.prepare(connection, plan) => end,
+            end = self.fetch(wanted, &confirm, &order) => end,
+            end = self.prepare(connection, &order) => end,
             end = self.supply(inputs, scattered) => end,
-            end = self.send(&mut writer, confirmed, planned) => end,
+            end = self.send(&mut writer, confirmed, orders) => end,
         };
         self.report(SlotNews::Disconnected, None).await;
         match end {
@@ -181,16 +186,19 @@ impl SlotSession {
                 }
                 Report::Checkpoint { task, id, archive } => Wanted::Checkpoint { task, id, archive },
                 Report::Ended(outcome) => match (outcome.archive, outcome.inline()) {
-                    (Some(archive), None) => Wanted::Result(Box::new(outcome), archive),
+                    (Some(_), None) => Wanted::Result(Box::new(outcome), Vec::new()),
                     (archive, size) => {
                         let inline =
                             timeout(INLINE_TIMEOUT, read_bytes(reader, size.unwrap_or(0), MAX_INLINE)).await??;
                         if archive.is_some_and(|archive| archive.digest != Digest::of(&inline)) {
                             return Err(End::Damaged(outcome.run));
                         }
-                        self.wait_for_room(0).await;
-                        self.store(outcome, inline, confirm).await?;
-                        continue;
+                        if outcome.details.checkpoint.is_none() {
+                            self.wait_for_room(0).await;
+                            self.store(outcome, inline, confirm).await?;
+                            continue;
+                        }
+                        Wanted::Result(Box::new(outcome), inline)
                     }
                 },
             };
@@ -208,15 +216,8 @@ impl SlotSession {
         outcome.details.notes.truncate(MAX_NOTES.0);
         outcome.details.notes.iter_mut().for_each(|note| note.truncate(note.floor_char_boundary(MAX_NOTES.1)));
         let attempt = outcome.end.attempt;
-        if let Some((id, archive)) = outcome.details.checkpoint.take().filter(|(_, archive)| self.fits(*archive)) {
-            self.running.lock().take_if(|running| *running == attempt);
-            let _saving = self.saving.lock().await;
-            // If it is damaged, the task resumes from the previous checkpoint.
-            let is_saved = self.download_checkpoint(attempt.task, id, archive).await;
-            if is_saved && outcome.details.is_interrupted && !outcome.details.is_shortage {
-                self.report(SlotNews::Checkpoint(attempt.task), None).await;
-            }
-        }
+        outcome.details.overlaps.clear();
+        outcome.details.is_resumable = outcome.end.failure.is_some() && self.is_resumed(attempt.task);
         let news = if outcome.details.is_interrupted {
             outcome.end.failure = Some(Cause::Lost);
             if outcome.details.is_shortage { SlotNews::MemoryShortage(attempt) } else { SlotNews::Interrupted(attempt) }
@@ -268,7 +269,7 @@ impl SlotSession {
     }
 
     /// Copies an archive to `whole`. Returns `false` if the worker no longer has it, or has sent other bytes.
-    async fn download(&self, id: u64, archive: Packed, whole: &Path) -> bool {
+    async fn download(&self, id: u64, archive: Packed, whole: &Path, known: Option<&Known>) -> bool {
         let part = self.job.folder.part(id, archive.digest);
         let copied = || part.metadata().map_or(0, |file| file.len());
         loop {
@@ -279,7 +280,7 @@ impl SlotSession {
                 // A complete copy is being synced.
                 if size > before || size == archive.size { Transfer::Advances } else { Transfer::Stalls }
             };
-            match self.watch(self.worker.fetch(id, archive, &part, whole), state).await {
+            match self.watch(self.worker.fetch(id, archive, &part, whole, known), state).await {
                 Ok(is_whole) => {
                     self.end_wait().await;
                     return is_whole;
@@ -293,45 +294,91 @@ impl SlotSession {
         }
     }
 
-    async fn download_checkpoint(&self, task: u32, id: u64, archive: Packed) -> bool {
-        let path = self.job.folder.checkpoint(task);
-        self.download(id, archive, &path).await && checksum::append(&path, archive.digest).is_ok()
+    /// Returns whether the next run of a task starts from a checkpoint.
+    fn is_resumed(&self, task: u32) -> bool {
+        self.job.folder.checkpoints(task).describe().is_some_and(|kept| kept.is_resumed(self.brief.resumes))
+    }
+
+    /// Stores a checkpoint. If that fails, the task keeps its previous one.
+    async fn download_checkpoint(&self, task: u32, id: u64, archive: Packed) -> Option<Version> {
+        let path = self.job.folder.part(id, archive.digest).with_extension("delta");
+        let is_valid = (1..=self.brief.count).contains(&task) && self.fits(archive);
+        if !is_valid || !self.download(id, archive, &path, None).await {
+            return None;
+        }
+        let checkpoints = self.job.folder.checkpoints(task);
+        let max_size = max_size(self.brief.storage);
+        let accepting = spawn_blocking(move || {
+            checkpoints.prune();
+            checkpoints.accept(&path, max_size)
+        });
+        let accepted = self.watch(accepting, || Transfer::Advances).await.map_err(io::Error::other).flatten();
+        accepted.inspect_err(|error| tracing::warn!(%error, task, "cannot store a checkpoint")).ok()
     }
 
     /// Sends the checkpoint of a task, unless it is damaged.
     async fn restore(&self, task: u32) -> io::Result<()> {
-        let path = self.job.folder.checkpoint(task);
-        let (is_intact, path) = tokio::task::spawn_blocking(move || (checksum::is_intact(&path), path)).await?;
-        if !is_intact? {
-            tracing::warn!("the checkpoint {} is damaged, so its task starts over", path.display());
-            return Ok(());
+        let checkpoints = self.job.folder.checkpoints(task);
+        let opened = checkpoints.clone();
+        let sending = async { self.worker.restore(task, spawn_blocking(move || opened.kept()).await??).await };
+        match sending.await {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                tracing::warn!("the checkpoint {} is damaged, so its task starts over", checkpoints.0.display());
+                checkpoints.remove()
+            }
+            sent => sent,
         }
-        self.worker.restore(task, &path).await
     }
 
-    /// Fetches large archives, one after the other.
-    async fn fetch(&self, mut wanted: mpsc::Receiver<Wanted>, confirm: &mpsc::Sender<u64>) -> Result<Infallible, End> {
-        let folder = &self.job.folder;
+    /// Fetches large archives, one after the other, so that an older checkpoint never replaces a task's last one.
+    async fn fetch(
+        &self,
+        mut wanted: mpsc::Receiver<Wanted>,
+        confirm: &mpsc::Sender<u64>,
+        orders: &mpsc::Sender<Order>,
+    ) -> Result<Infallible, End> {
         loop {
             match wanted.recv().await.ok_or(io::ErrorKind::BrokenPipe)? {
-                Wanted::Result(mut outcome, archive) => {
-                    if !self.fits(archive) {
-                        (outcome.archive, outcome.end.failure) = (None, Some(Cause::DiskLimit));
-                    } else if !self.download(outcome.run, archive, &folder.archive(archive.digest)).await {
-                        return Err(End::Damaged(outcome.run));
-                    }
-                    self.store(*outcome, Vec::new(), confirm).await?;
+                Wanted::Result(mut outcome, inline) => {
+                    self.fetch_result(&mut outcome).await?;
+                    self.store(*outcome, inline, confirm).await?;
                 }
                 Wanted::Checkpoint { task, id, archive } => {
-                    let _saving = self.saving.lock().await;
                     let runs = self.running.lock().is_some_and(|running| running.task == task);
-                    if runs && self.fits(archive) && self.download_checkpoint(task, id, archive).await {
+                    let stored = if runs { self.download_checkpoint(task, id, archive).await } else { None };
+                    let stage = stored.map(|stored| stored.description.summary.stage);
+                    if stage == Some(Stage::Running) {
                         self.report(SlotNews::Checkpoint(task), None).await;
                     }
-                    let _ = confirm.try_send(id);
+                    let response = if stage.is_some() { Order::Remove(vec![id]) } else { Order::Reject(id) };
+                    orders.send(response).await.map_err(io::Error::other)?;
                 }
             }
         }
+    }
+
+    /// Fetches the checkpoint and the archive of a result. The checkpoint comes first, since the provider may have little time left.
+    async fn fetch_result(&self, outcome: &mut Outcome) -> Result<(), End> {
+        let attempt = outcome.end.attempt;
+        let mut checkpoint = None;
+        if let Some((id, archive)) = outcome.details.checkpoint.take() {
+            self.running.lock().take_if(|running| *running == attempt);
+            checkpoint = self.download_checkpoint(attempt.task, id, archive).await;
+        }
+        let resumes = checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.description.summary.resumes);
+        if resumes && outcome.details.is_interrupted {
+            self.report(SlotNews::Checkpoint(attempt.task), None).await;
+        }
+        let Some(archive) = outcome.archive.filter(|_| outcome.inline().is_none()) else { return Ok(()) };
+        if !self.fits(archive) {
+            (outcome.archive, outcome.end.failure) = (None, Some(Cause::DiskLimit));
+            return Ok(());
+        }
+        let overlaps = std::mem::take(&mut outcome.details.overlaps);
+        let known = checkpoint.map(|checkpoint| Known { checkpoint: Arc::new(checkpoint), overlaps });
+        let is_whole =
+            self.download(outcome.run, archive, &self.job.folder.archive(archive.digest), known.as_ref()).await;
+        if is_whole { Ok(()) } else { Err(End::Damaged(outcome.run)) }
     }
 
     /// Sends the scattered files that the worker asks for.
@@ -356,7 +403,7 @@ impl SlotSession {
     }
 
     /// Passes on each plan for this connection, once the worker has the checkpoints of its tasks.
-    async fn prepare(&self, connection: u64, planned: mpsc::Sender<Assignment>) -> Result<Infallible, End> {
+    async fn prepare(&self, connection: u64, orders: &mpsc::Sender<Order>) -> Result<Infallible, End> {
         let mut plans = self.plans.clone();
         let mut restored = BTreeSet::new();
         let mut is_first = true;
@@ -365,11 +412,10 @@ impl SlotSession {
             let Some((_, assignment)) = plans.borrow_and_update().clone().filter(|(of, _)| *of == connection) else {
                 continue;
             };
-            let checkpoints = self.job.folder.checkpoints();
             // An attempt that returns to this worker needs its checkpoint again.
             restored.retain(|attempt| assignment.plan.tasks.contains(attempt));
-            restored.extend(self.running.lock().filter(|running| checkpoints.contains(&running.task)));
-            for attempt in assignment.plan.tasks.iter().filter(|attempt| checkpoints.contains(&attempt.task)) {
+            restored.extend(*self.running.lock());
+            for attempt in assignment.plan.tasks.iter().filter(|attempt| self.is_resumed(attempt.task)) {
                 if restored.insert(*attempt)
                     && let Err(error) = self.restore(attempt.task).await
                 {
@@ -377,7 +423,7 @@ impl SlotSession {
                     return Err(error.into());
                 }
             }
-            planned.send(assignment).await.map_err(io::Error::other)?;
+            orders.send(Order::Plan(assignment)).await.map_err(io::Error::other)?;
             // Waits of the previous connection are over, or will be reported again.
             if std::mem::take(&mut is_first) {
                 self.end_wait().await;
@@ -389,13 +435,13 @@ impl SlotSession {
         &self,
         writer: &mut (impl AsyncWrite + Unpin),
         mut confirmed: mpsc::Receiver<u64>,
-        mut planned: mpsc::Receiver<Assignment>,
+        mut orders: mpsc::Receiver<Order>,
     ) -> Result<Infallible, End> {
         loop {
             let mut ids = Vec::new();
             let order = tokio::select! {
                 biased;
-                Some(plan) = planned.recv() => Order::Plan(plan),
+                Some(order) = orders.recv() => order,
                 1.. = confirmed.recv_many(&mut ids, WINDOW) => Order::Remove(ids),
                 () = sleep(heartbeat(self.brief.lease)) => Order::Alive,
             };

@@ -5,14 +5,14 @@
 //! | `journal` | an entry for each ended attempt: two lengths and a CRC-32 (`u32`, big-endian), its JSON, and its archive if that is small |
 //! | `archives/DIGEST` | larger archives |
 //! | `parts/` | archives that are on their way |
-//! | `checkpoints/TASK` | the latest checkpoint of each task that has not succeeded |
+//! | `saved/TASK/` | a task's [`Checkpoints`] |
 //!
 //! An entry with an inverted CRC is withdrawn. Readers skip it, as they skip damaged entries.
 //!
 //! All functions block while the disk works.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, DirBuilder, File, OpenOptions},
     io::{self, BufReader, Read as _, Seek as _, SeekFrom},
     ops::Range,
@@ -27,6 +27,8 @@ use kernel::{Digest, NodeId};
 use rear_proto::tasks::Attempt;
 use serde::{Deserialize, Serialize};
 use worker::messages::Outcome;
+
+use crate::checkpoints::{Checkpoints, Description, migration};
 
 /// The bytes before the JSON of an entry.
 const HEADER: u64 = 12;
@@ -72,6 +74,7 @@ impl From<Entry> for TaskResult {
             duration_ms: outcome.end.duration.0,
             archive: outcome.archive.map(|archive| ResultArchive { digest: archive.digest, size: archive.size, data }),
             interrupted: details.is_interrupted,
+            resumable: details.is_resumable,
             whole_output: details.has_whole_output,
             incomplete: details.is_incomplete,
             peak_memory: details.peak_memory,
@@ -107,19 +110,35 @@ impl Folder {
         self.0.join("parts").join(format!("{id}-{digest}"))
     }
 
-    pub(crate) fn checkpoint(&self, task: u32) -> PathBuf {
-        self.0.join("checkpoints").join(task.to_string())
+    pub(crate) fn checkpoints(&self, task: u32) -> Checkpoints {
+        Checkpoints(self.0.join("saved").join(task.to_string()))
     }
 
-    /// Returns the tasks that have a checkpoint.
-    pub(crate) fn checkpoints(&self) -> BTreeSet<u32> {
-        let files = fs::read_dir(self.0.join("checkpoints")).into_iter().flatten().flatten();
-        files.filter_map(|file| file.file_name().to_str()?.parse().ok()).collect()
+    /// Describes the checkpoint of each task that has one.
+    pub(crate) fn describe_checkpoints(&self) -> BTreeMap<u32, Description> {
+        self.tasks_in("saved").filter_map(|task| Some((task, self.checkpoints(task).describe()?))).collect()
+    }
+
+    /// Converts the checkpoints that an earlier version has stored.
+    pub(crate) fn migrate(&self) {
+        for task in self.tasks_in(migration::FOLDER) {
+            let archive = self.0.join(migration::FOLDER).join(task.to_string());
+            if let Err(error) = self.checkpoints(task).migrate(&archive) {
+                tracing::warn!(%error, "cannot convert the checkpoint {}, so its task starts over", archive.display());
+            }
+        }
+        // It stays if it isn't empty.
+        let _ = fs::remove_dir(self.0.join(migration::FOLDER));
+    }
+
+    fn tasks_in(&self, folder: &str) -> impl Iterator<Item = u32> + use<> {
+        let entries = fs::read_dir(self.0.join(folder)).into_iter().flatten().flatten();
+        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
     }
 
     pub(crate) fn create(&self) -> io::Result<()> {
         // A file in the place of a folder, or the reverse, would keep all further results out.
-        for name in ["journal", "archives", "parts", "checkpoints"] {
+        for name in ["journal", "archives", "parts", "saved"] {
             let path = self.0.join(name);
             if path.exists() && path.is_dir() == (name == "journal") {
                 SmallFile::one_of(self.0.parent().unwrap_or(&self.0), std::path::absolute(path)?)
@@ -127,7 +146,7 @@ impl Folder {
             }
         }
         let create = |name| DirBuilder::new().recursive(true).mode(0o700).create(self.0.join(name));
-        ["archives", "parts", "checkpoints"].into_iter().try_for_each(create)
+        ["archives", "parts", "saved"].into_iter().try_for_each(create)
     }
 
     /// Returns the length of the journal.
@@ -292,11 +311,8 @@ impl Journal {
         self.file.write_all_at(&bytes, self.length)?;
         self.file.sync_data()?;
         self.length += bytes.len() as u64;
-        // The checkpoint of an interrupted run may arrive after the success of a later one.
-        for task in entries.iter().map(|entry| entry.outcome.end.attempt.task).filter(|task| self.has_succeeded(*task))
-        {
-            // Most tasks have none.
-            let _ = fs::remove_file(self.folder.checkpoint(task));
+        for task in entries.iter().map(|entry| entry.outcome.end.attempt.task) {
+            self.folder.checkpoints(task).end_run(self.has_succeeded(task));
         }
         Ok(self.length)
     }
@@ -379,17 +395,6 @@ pub(crate) mod tests {
         (runs[0].outcome.run, runs[0].outcome.details.is_interrupted) = (6, true);
         Journal::open(folder.clone()).unwrap().append(&runs).unwrap();
         assert_eq!(stored(&folder), runs);
-    }
-
-    #[test]
-    fn checkpoint_that_arrives_after_a_success_is_removed() {
-        let directory = tempfile::tempdir().unwrap();
-        let folder = Folder(directory.path().join("jobs/a"));
-        let mut journal = Journal::open(folder.clone()).unwrap();
-        journal.append(&[entry(1, None)]).unwrap();
-        fs::write(folder.checkpoint(1), "late").unwrap();
-        journal.append(&[entry(1, Some(Cause::Lost))]).unwrap();
-        assert!(folder.checkpoints().is_empty());
     }
 
     #[test]

@@ -56,9 +56,12 @@ pub struct Tasks {
     /// are several. `PATH` is the destination inside the job's working folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
-    /// The jobs that must succeed before this one starts, and whose results it gets; left out if there are none.
+    /// The jobs that must end before this one starts, and whose results it gets; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<IntentId>,
+    /// Whether the job is waiting for those jobs; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waiting: bool,
     /// The name of a later job that is waiting for this job's results; left out if there is none. Meanwhile, this job
     /// doesn't expire, and can't be deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -157,12 +160,15 @@ pub struct Results {
 }
 
 /// The body of `POST /v1/intents/{id}/fetched`. The call has no effect unless the job has ended, and has no later
-/// results, no checkpoints and no results at providers.
+/// results, no results at providers, and no checkpoints with files that the caller lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FetchedBody {
     /// The `next` of the last results that the caller has saved.
     pub after: u64,
+    /// Whether the caller has also saved the files of all checkpoints.
+    #[serde(default)]
+    pub checkpoints: bool,
 }
 
 /// A finished attempt to run a task.
@@ -190,6 +196,9 @@ pub struct TaskResult {
     /// Whether the user or the provider stopped the attempt. If so, `failure.cause` is `Lost`, and the task may run
     /// again with the same attempt number.
     pub interrupted: bool,
+    /// Whether the task's next run continues from a checkpoint.
+    #[serde(default)]
+    pub resumable: bool,
     /// Whether the output is known to go back to the start of the task. Results stored by Tombolo 0.3 lack what a
     /// resumed task had printed before its checkpoint.
     pub whole_output: bool,
@@ -230,11 +239,11 @@ pub struct StoredResults {
     /// The finished tasks whose results are missing or damaged; `null` if the node can't tell yet. Retrying the job
     /// runs these tasks again.
     pub missing: Option<Vec<u32>>,
-    /// The latest checkpoint of each task that hasn't succeeded.
+    /// The latest checkpoint of each task. One that has succeeded only has a checkpoint if it has left files besides its outputs.
     pub checkpoints: Vec<Checkpoint>,
 }
 
-/// The files that a task has saved in order to resume from them.
+/// The state of a task's files, from which it can resume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Checkpoint {
@@ -244,6 +253,61 @@ pub struct Checkpoint {
     pub size: u64,
     /// When this node stored the checkpoint, in milliseconds since 1970.
     pub saved_at: Time,
+    /// Whether the task's next run starts from it. Otherwise, that takes a retry with `resume`.
+    pub resumes: bool,
+    /// Whether its task has succeeded.
+    pub succeeded: bool,
+    /// Whether its run had ended, so that a result has the same outputs.
+    pub ended: bool,
+    /// Its files that no result has.
+    pub unique: FileCount,
+}
+
+/// Some files of a job.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct FileCount {
+    /// The number of files and links.
+    pub files: u64,
+    /// Their total size.
+    pub bytes: u64,
+    /// The first few names. They come from a provider, so escape them before displaying them.
+    pub names: Vec<String>,
+}
+
+impl FileCount {
+    /// So many names fit into a line.
+    const NAMED: usize = 5;
+
+    /// Adds other files, and keeps the list of names short.
+    pub fn add(&mut self, other: &Self) {
+        self.files = self.files.saturating_add(other.files);
+        self.bytes = self.bytes.saturating_add(other.bytes);
+        for name in &other.names {
+            if self.names.len() < Self::NAMED && !self.names.contains(name) {
+                self.names.push(name.clone());
+            }
+        }
+    }
+}
+
+/// The larger files in a result's archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ArchivedFiles {
+    /// The files, in the order of the archive.
+    pub files: Vec<ArchivedFile>,
+}
+
+/// A file in a result's archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ArchivedFile {
+    /// Its path in the archive.
+    pub path: String,
+    /// The position of its contents in the archive.
+    pub offset: u64,
+    /// Its size in bytes.
+    pub size: u64,
+    /// The digests of its parts, in the internal format of the command line.
+    pub chunks: String,
 }
 
 /// The optional body of `POST /v1/intents/{id}/retry`: changes for the tasks that run again.
@@ -265,6 +329,9 @@ pub struct RetryBody {
     /// Whether to delete the checkpoints, so that the tasks start over. The job must have ended.
     #[serde(default, rename = "fromStart")]
     pub from_start: bool,
+    /// Whether the tasks continue in the working folders that they have left, now and whenever they run again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resume: bool,
     /// The digest of new registry logins, from `POST /v1/bundles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logins: Option<Digest>,

@@ -127,8 +127,9 @@ pub use intents::{
     SubmitBody, SubmitQuery, Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
-    Checkpoint, FailedTask, Failure, FetchedBody, InputBody, JobInput, Position, ResultArchive, Results, RetryBody,
-    RunningTask, ScatteredInput, ShellOptions, SlotPrice, StoredResults, TaskOutput, TaskResult, Tasks,
+    ArchivedFile, ArchivedFiles, Checkpoint, FailedTask, Failure, FetchedBody, FileCount, InputBody, JobInput,
+    Position, ResultArchive, Results, RetryBody, RunningTask, ScatteredInput, ShellOptions, SlotPrice, StoredResults,
+    TaskOutput, TaskResult, Tasks,
 };
 pub use lab::{LAB_PREFIX, Lab};
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};

@@ -35,6 +35,9 @@ pub struct RecordStatus {
     /// The jobs whose results it got with `--after`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<IntentId>,
+    /// Those of them that were named with `--after-any`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after_any: Vec<IntentId>,
     /// The lists from `--each`. There is a task for each combination, and the last list changes fastest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<ValueList>,

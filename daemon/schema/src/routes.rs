@@ -186,6 +186,10 @@ routes! {
     /// Downloads a task's result archive. With `stdout` or `stderr`, it may lack up to so many bytes at the start of that stream, which is
     /// then named `stdout+OFFSET` or `stderr+OFFSET`
     result_archive(id, digest) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/results/{digest}";
+    /// Lists the larger files in a result archive, so that a caller can download only the `ranges` that it lacks
+    result_files(id, digest) -> Route<Get, ArchivedFiles> = Operate "/v1/intents/{id}/results/{digest}/files";
+    /// Counts the stored files of a job that nobody has fetched
+    unfetched_files(id) -> Route<Get, FileCount> = Operate "/v1/intents/{id}/unfetched";
     /// Downloads the files that `job fetch` writes, as one tar archive
     download(id) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/download";
     /// The input paths of a job that uses `--scatter`; each file or folder is sent only to the tasks whose `--each` value is its path
@@ -196,6 +200,11 @@ routes! {
     stored_results(id) -> Route<Get, StoredResults> = Operate "/v1/intents/{id}/stored";
     /// A task's latest checkpoint, as tar
     checkpoint(id, task) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/checkpoints/{task}";
+    /// The index of a running task's files, in the internal format of the command line; empty if it is `known`. Also asks the task for
+    /// a newer one
+    preview(id, task) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/previews/{task}";
+    /// Some `ranges` of the files that an index lists
+    preview_content(id, task) -> Route<Get, Bytes> = Operate "/v1/intents/{id}/previews/{task}/content";
     /// New output of a running task; waits up to a second if there is none
     task_output(id) -> Route<Get, TaskOutput> = Operate "/v1/intents/{id}/output";
     /// The same as bytes: `run` and the length of the standard output (8 bytes each, big-endian), the standard output, and the standard

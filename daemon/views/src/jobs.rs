@@ -53,6 +53,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         input,
         sources,
         after: view.after.clone(),
+        waiting: view.is_waiting,
         awaited_by: view.awaited_by.clone(),
         blocked: view.blocked.clone(),
         imported: view.has_imported_image,

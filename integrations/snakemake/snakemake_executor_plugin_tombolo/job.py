@@ -69,7 +69,7 @@ class Job:
     def delete(self) -> None:
         """Removes a job that `--rm` has left on the node."""
         if f'"{self.name}"' in ask_node("job", "list", "--json"):
-            ask_node("delete", self.name)
+            ask_node("delete", self.name, "--delete-data")
 
 
 def ask_node(*arguments: str) -> str:

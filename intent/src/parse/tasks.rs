@@ -60,7 +60,11 @@ pub(super) fn read_tasks(
     }
     files.follows_links = fields.optional("followLinks").map_or(Ok(false), |at| at.boolean())?;
     if let Some(at) = fields.optional("tasks") {
-        let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures", "sharedFolder", "scatter"])?;
+        let limits =
+            at.map(&["count", "each", "atOnce", "retries", "maxFailures", "resume", "sharedFolder", "scatter"])?;
+        if let Some(at) = limits.optional("resume") {
+            worker.resume = at.boolean()?;
+        }
         if let Some(at) = limits.optional("sharedFolder") {
             worker.shared_folder = at.boolean()?;
         }

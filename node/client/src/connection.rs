@@ -165,6 +165,10 @@ impl Client {
         self.endpoint.base.as_str().trim_end_matches('/')
     }
 
+    pub(crate) fn is_on_this_machine(&self) -> bool {
+        matches!(self.endpoint.base.host_str(), Some("127.0.0.1" | "[::1]" | "localhost"))
+    }
+
     /// Sends a GET request.
     pub async fn get(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
         tokio::select! {

@@ -5,10 +5,14 @@
 //!
 //! | file | purpose |
 //! |---|---|
+//! | `history.rs` | tells the user's edits from older files, and from those that Tombolo has written |
+//! | `lock.rs` | keeps two commands from writing at once |
 //! | `repositories.rs` | the commits of a repository that is set aside |
 //! | `staging.rs` | temporary folders |
 //! | `versions.rs` | decides which of two versions gets a name; keeps earlier ones |
 
+pub(crate) mod history;
+pub(crate) mod lock;
 mod repositories;
 pub(crate) mod staging;
 pub(crate) mod versions;
@@ -23,12 +27,13 @@ use std::{
 
 use anyhow::Context as _;
 use archive::{Entry, Kind, Unreadable};
-use kernel::{Digest, IntentId, Time};
+use kernel::{Digest, IntentId};
 use layout::{Place, beside};
 use tree::{Attributes, Sink};
 use worker::sqlite;
 
 use self::{
+    history::History,
     staging::{Staging, move_file},
     versions::{Rules, Verdict},
 };
@@ -55,6 +60,8 @@ pub(crate) struct Delivery {
     /// What the batch deletes, by folder and name.
     deleted: BTreeMap<(PathBuf, PathBuf), Option<Digest>>,
     failures: Vec<anyhow::Error>,
+    /// Where the files and links of the last batch are.
+    pub(crate) placed: Vec<PathBuf>,
     pub(crate) report: Report,
 }
 
@@ -97,12 +104,23 @@ pub(crate) struct Report {
 }
 
 impl Delivery {
-    /// Prepares for a workload that `began` at a time.
-    pub(crate) fn new(name: String, id: IntentId, began: Time) -> Self {
-        let (staging, trees, staged, deleted, failures, report) = Default::default();
-        let rules = Rules::new(id, began);
+    pub(crate) fn new(name: String, id: IntentId, history: History) -> Self {
+        let (staging, trees, staged, deleted, failures, placed, report) = Default::default();
+        let rules = Rules { id, history, is_source: false };
         let home = std::env::home_dir();
-        Self { rules, suffix: format!(".{name}"), name, home, staging, trees, staged, deleted, failures, report }
+        Self {
+            rules,
+            suffix: format!(".{name}"),
+            name,
+            home,
+            staging,
+            trees,
+            staged,
+            deleted,
+            failures,
+            placed,
+            report,
+        }
     }
 
     /// Takes a file, a folder or a link. It stays out of the user's folders until [`Self::finish`], which also reports if it
@@ -144,7 +162,6 @@ impl Delivery {
         if sent.is_none() {
             let _ = fs::remove_dir(path);
         } else if versions::digest_of(&path, u64::MAX) == sent {
-            self.rules.note(&path.symlink_metadata()?);
             self.move_earlier(folder, name)?;
             self.report.deleted.insert(path);
         }
@@ -231,6 +248,8 @@ impl Delivery {
     /// If some entries can't be written. All the others are.
     pub(crate) fn finish(&mut self, is_provisional: bool) -> anyhow::Result<()> {
         self.staged.clear();
+        self.placed.clear();
+        self.rules.history.refresh();
         for ((folder, name), sent) in std::mem::take(&mut self.deleted).into_iter().rev() {
             let deleted = self.delete(&folder, &name, sent);
             self.failures.extend(deleted.with_context(|| format!("cannot move {}", folder.join(name).display())).err());
@@ -337,6 +356,9 @@ impl Delivery {
                 merge.set_folder(&to, Attributes { mode, ..attributes })?;
                 self.merge_contents(merge, name, &to)?;
             }
+            Verdict::Overwrite if versions::continues_provisional(&from, &path, self.rules.id) => {
+                versions::append(&from, &path)?
+            }
             _ if !is_folder => move_file(&from, &path)?,
             _ => {
                 if verdict == Verdict::Overwrite {
@@ -345,7 +367,12 @@ impl Delivery {
                 self.move_folder(merge, name, &to)?;
             }
         }
-        self.report.beside.extend((conflicts > 0).then_some(path));
+        if conflicts > 0 && !(merge.is_provisional && verdict == Verdict::Overwrite) {
+            self.report.beside.push(path.clone());
+        }
+        if !is_folder {
+            self.placed.push(path);
+        }
         for (journal, to) in journals(name).zip(journals(&to)).filter(|(name, _)| tree.entries.contains_key(name)) {
             merge.journals.insert(journal.clone());
             self.put(merge, &journal, &to)?;
@@ -364,7 +391,10 @@ impl Delivery {
         }
         for (inner, (_, attributes)) in merge.tree.entries.range(name.to_owned()..) {
             let Ok(inner) = inner.strip_prefix(name) else { break };
-            let Some(attributes) = *attributes else { continue };
+            let Some(attributes) = *attributes else {
+                self.placed.push(merge.folder.join(to).join(inner));
+                continue;
+            };
             // A later batch must be able to remove it.
             let mode = attributes.mode.map(|mode| if merge.is_provisional { mode | OWNER } else { mode });
             merge.set_folder(&to.join(inner), Attributes { mode, ..attributes })?;
@@ -381,7 +411,19 @@ impl Delivery {
             btree_map::Entry::Occupied(known) => known.into_mut(),
             btree_map::Entry::Vacant(new) => new.insert(versions::new_earlier(folder)?),
         };
-        versions::move_to(earlier, folder, name)
+        match (versions::move_to(earlier, folder, name), name.parent().zip(name.file_name())) {
+            // The file is on another disk, which gets a folder of its own for earlier versions.
+            (Err(error), Some((parent, last)))
+                if error.kind() == io::ErrorKind::CrossesDevices && !parent.is_empty() =>
+            {
+                versions::remove_empty_folders(&earlier.join(parent), folder);
+                if !earlier.exists() {
+                    self.report.earlier.remove(folder);
+                }
+                self.move_earlier(&folder.join(parent), last.as_ref())
+            }
+            (moved, _) => moved,
+        }
     }
 }
 

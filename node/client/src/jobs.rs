@@ -12,10 +12,13 @@
 //! | `record.rs`, `commit.rs`, `repetition.rs` | describes a job for its record; finds its commit; reads a record as a job to run again |
 //! | `follow.rs`, `stored.rs` | follows a job to its end; finds lost results |
 //! | `unpacking.rs`, `results.rs` | reads results; writes their files where [`layout`] says |
+//! | `checkpoints.rs`, `pieces.rs` | writes the files of checkpoints and running tasks; downloads only what the user lacks |
+//! | `retry.rs` | gives new files to a job, and to those that wait for it |
 //! | `output.rs`, `transcript.rs` | passes each byte of output on once; compares the output of repeated runs |
 //! | `claim.rs`, `remarks.rs` | keeps the results of different jobs apart; notes on the written files |
 
 pub mod after;
+pub mod checkpoints;
 mod claim;
 mod columns;
 mod commit;
@@ -26,11 +29,13 @@ pub mod mounts;
 mod output;
 pub(crate) mod packages;
 pub mod packing;
+mod pieces;
 mod placeholders;
 pub mod record;
 mod remarks;
 pub mod repetition;
-mod results;
+pub(crate) mod results;
+pub mod retry;
 mod sbatch;
 pub mod scattering;
 mod scripts;
@@ -41,8 +46,6 @@ mod unpacking;
 mod values;
 
 use std::{ops::RangeInclusive, str::FromStr};
-
-pub use unpacking::write_checkpoints;
 
 /// A job, or some of its tasks.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -93,11 +93,7 @@ impl Batch {
         let Gathered { input, size } = match result {
             Ok(gathered) => gathered,
             Err(why) => {
-                let name = &set.intent().name;
-                let why = format!(
-                    "cannot add the results of the earlier jobs to its input ({why}): to try again, run `tombolo job \
-                     retry {name}`"
-                );
+                let why = format!("cannot add the results of the earlier jobs to its input: {why}");
                 return self.begin_stop(cx, set, why.into());
             }
         };

@@ -77,7 +77,7 @@ impl Batch {
     fn repair(
         &mut self,
         set: &mut ReplicaSet,
-        Repair { input, commit, memory, time, storage, .. }: Repair,
+        Repair { input, commit, memory, time, storage, resumes, .. }: Repair,
         has_ended: bool,
     ) -> Result<(), Refusal> {
         let mut intent = set.intent().clone();
@@ -94,6 +94,12 @@ impl Batch {
             worker.has_earlier_results = false;
             worker.own_input = None;
             worker.commit = commit;
+        }
+        if resumes {
+            let Some(worker) = intent.worker_mut() else {
+                return Err(Refusal::new(Code::Malformed, format!("job '{name}' has no working folder to resume in")));
+            };
+            worker.resume = true;
         }
         if let Some(worker) = intent.worker_mut().filter(|worker| worker.has_released_results()) {
             worker.has_earlier_results = false;
@@ -117,7 +123,7 @@ impl Batch {
         if intent == *set.intent() {
             return Ok(());
         }
-        if !has_ended {
+        if !has_ended && !set.intent().awaits_jobs() {
             let text =
                 format!("job '{name}' can't be changed while it runs: stop it first with 'tombolo job stop {name}'");
             return Err(Refusal::new(Code::Closed, text));
@@ -128,6 +134,8 @@ impl Batch {
             self.limits.clone_from(tasks);
         }
         *set.intent_mut() = intent;
+        // The results of earlier jobs must be added to the new input.
+        self.earlier = None;
         Ok(())
     }
 

@@ -51,7 +51,7 @@ pub(crate) enum EarlierJobs {
     Pending(String),
     /// One of them has failed or was stopped, as this sentence explains. Only a retry of that job ends the wait.
     Blocked(String),
-    /// All of these have succeeded. They are in the order of their submission.
+    /// All of these have succeeded, or have failed and were allowed to. They are in the order of their submission.
     Succeeded(Vec<IntentId>),
     /// Their results can never be had, for this reason.
     Unusable(String),
@@ -499,6 +499,7 @@ impl Batch {
             input: self.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
             sources: self.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
             after: set.intent().earlier_jobs().to_vec(),
+            is_waiting: self.end.is_none() && set.intent().awaits_jobs(),
             awaited_by: self.awaited_by.clone(),
             blocked: self.blocked(set).map(str::to_owned),
             has_imported_image: set.intent().has_imported_image(),

@@ -103,10 +103,12 @@ impl Manager {
         if let Err(refusal) = self.check_earlier_jobs(intent) {
             return EarlierJobs::Unusable(refusal.text());
         }
+        let required = self.required_jobs(intent, jobs);
         let mut pending = Vec::new();
         for job in jobs {
             match job.job_stage() {
                 Some(JobStage::Succeeded) => {}
+                Some(JobStage::Failed) if !required.contains(&job.set.id()) => {}
                 Some(JobStage::Failed) if Bug::FollowFailure.is_active() => {}
                 Some(JobStage::Failed) => {
                     let name = self.unambiguous_name(job);
@@ -127,7 +129,24 @@ impl Manager {
         // A long chain would fill the screen.
         let named = pending.iter().take(MAX_NAMED).map(|job| self.unambiguous_name(job));
         let others = (pending.len() > MAX_NAMED).then(|| format!("{} more", pending.len() - MAX_NAMED));
-        EarlierJobs::Pending(format!("waiting for {} to succeed", Vec::from_iter(named.chain(others)).join(" and ")))
+        let goal = if pending.iter().all(|job| required.contains(&job.set.id())) { "succeed" } else { "end" };
+        EarlierJobs::Pending(format!("waiting for {} to {goal}", Vec::from_iter(named.chain(others)).join(" and ")))
+    }
+
+    /// Returns those of an intent's earlier `jobs` whose failure keeps it, or one of the others, from starting.
+    fn required_jobs(&self, intent: &Intent, jobs: &[&IntentState]) -> BTreeSet<IntentId> {
+        let waiting =
+            jobs.iter().filter(|job| matches!(job.job_stage(), Some(JobStage::Unexamined | JobStage::Waiting)));
+        let intents = waiting.map(|job| job.intent()).chain([intent]);
+        let mut named = Vec::from_iter(intents.flat_map(Intent::required_jobs).copied());
+        let mut required = BTreeSet::new();
+        while let Some(id) = named.pop() {
+            let is_new = required.insert(id);
+            if is_new && let Some(job) = self.known_intent(&id) {
+                named.extend(job.intent().required_jobs());
+            }
+        }
+        required
     }
 
     /// Returns the name of a job, or its id if a newer intent has taken the name.

@@ -24,7 +24,7 @@ pub const FILES: &str = "files";
 /// The folder of a single task's result with an empty folder for each input path that it has deleted. That of a file or a link has
 /// the digest of what it replaces.
 pub const DELETED: &str = "deleted";
-/// The most files of an input, and the most scratch files of a checkpoint.
+/// The most files of an input.
 pub const MAX_FILES: usize = 100_000;
 /// A provider measures the disk at intervals, so a task can write this much before it is stopped. Sparse files can be far larger.
 const MAX_EXCESS: u64 = 64 << 30;
@@ -35,9 +35,7 @@ const DISK_BLOCK: u64 = 4096;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Result,
-    /// Its folders are writable, so that files can be added or moved.
-    Checkpoint,
-    /// The same, and large files start at a disk block, so that a file system can clone them out of the archive.
+    /// Its folders are writable, so that files can be added or moved. Large files start at a disk block, so that a file system can clone them out of the archive.
     Input {
         keeps_hard_links: bool,
     },
@@ -93,15 +91,6 @@ impl<W: Write> Write for Hashing<W> {
 /// Returns the most bytes of a result or a checkpoint, for a slot with this much storage.
 pub const fn max_size(storage: u64) -> u64 {
     storage.saturating_add(MAX_EXCESS)
-}
-
-/// Writes a checkpoint of files, each under a name, and returns its size and digest.
-pub(crate) fn pack<P: AsRef<Path>, N: AsRef<Path>>(
-    files: impl IntoIterator<Item = (P, N)>,
-    to: impl Write,
-) -> io::Result<Packed> {
-    let files = files.into_iter().map(|(path, name)| (path, name, None));
-    pack_with(files, to, Purpose::Checkpoint, |_, contents, to| io::copy(&mut padded(contents), to).map(drop))
 }
 
 /// Writes an archive of a job's input, whose receiver computes the digest. Unless it `keeps_hard_links`, any of its entries, joined

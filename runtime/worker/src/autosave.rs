@@ -3,14 +3,7 @@
 //! While they change, the borrower gets small checkpoints, in case the provider never returns. If the provider still has the folder
 //! after a crash, the next worker hands over all of it, as if the shell had been interrupted in order.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs::{self, File},
-    io,
-    path::{Path, PathBuf},
-    thread,
-    time::Duration,
-};
+use std::{fs, io, path::Path, thread, time::Duration};
 
 use kernel::Time;
 use rear_proto::{tasks::TaskEnd, workload::Cause};
@@ -18,25 +11,24 @@ use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
 use crate::{
-    archive, checkpoints, clock,
-    folder::{self, Changes, Folder},
+    checkpoints, clock,
+    delta::Stage,
+    folder::{Changes, Folder},
     listing::{self, Listing},
-    messages::{Details, Outcome, Packed},
-    process::Cut,
+    messages::{Details, Outcome},
+    parcel::Item,
+    process::{Cut, Ended},
     result::{self, name_some},
-    resuming,
+    resuming::{self, MARKER},
     salvage::Unfinished,
-    state::Shared,
+    selection,
+    state::{Offer, Shared},
 };
 
-/// The file of the checkpoint folder by which a shell knows that it has run before. It is empty, or describes a small checkpoint.
-const MARKER: &str = "session";
 /// The pause between two looks at the files.
 const INTERVAL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
-/// The most bytes of a checkpoint. Each one sends all of its files again.
+/// The most bytes of a checkpoint, so that a download in the shell doesn't occupy the user's connection.
 const MAX_BYTES: u64 = 32 << 20;
-/// About the bytes that an archive needs for a file besides its contents.
-const HEADERS: u64 = 1 << 10;
 /// How often a checkpoint is packed before one is accepted whose files were being replaced.
 const ATTEMPTS: u32 = 3;
 
@@ -85,9 +77,9 @@ pub(crate) fn watch(shared: &Shared) {
             if packed.as_ref() == Some(&selection) {
                 break;
             }
-            let Ok((file, archive)) = pack(shared, &work, &selection.1) else { continue };
+            let Ok(offer) = pack(shared, &work, &selection.1) else { continue };
             if attempt == ATTEMPTS || is_intact(&work, &selection.1.changes.outputs) {
-                shared.change(|state| state.offer(running.run, file, archive));
+                shared.change(|state| state.offer(running.run, offer));
                 packed = Some(selection);
                 break;
             }
@@ -109,45 +101,24 @@ fn select(shared: &Shared, work: &Folder) -> Selection {
     let mut room = MAX_BYTES;
     let mut lacks = Vec::new();
     for (root, files) in [(&work.path, &mut changes.outputs), (&checkpoint, &mut saved)] {
-        let mut left_out = BTreeSet::new();
-        for name in ranked(files, |name| work.had(name)) {
-            match room.checked_sub(files[name].size + HEADERS) {
-                Some(left) if !folder::is_unreadable(&root.join(name)) => room = left,
-                Some(_) | None => drop(left_out.insert(name.clone())),
-            }
-        }
-        files.retain(|name, _| !left_out.contains(name));
-        lacks.extend(left_out);
+        lacks.extend(selection::keep_fitting(files, root, &mut room, |name| work.had(name)));
     }
     Selection { saved, changes, lacks: name_some(&lacks) }
 }
 
-/// Orders files by their claim to a place. Edited input comes first. Among the rest, the entries of each folder get equal shares,
-/// so that neither a large download nor a data set of many small files crowds out a new script.
-fn ranked(files: &Listing, is_input: impl Fn(&Path) -> bool) -> Vec<&PathBuf> {
-    let mut entries = BTreeMap::<_, BTreeSet<_>>::new();
-    for path in files.keys().flat_map(|name| name.ancestors()) {
-        entries.entry(path.parent()).or_default().insert(path);
-    }
-    let mut names = Vec::from_iter(files.keys());
-    names.sort_by_cached_key(|name| {
-        let shares = name.ancestors().map(|path| entries[&path.parent()].len() as u64);
-        (!is_input(name), shares.fold(files[*name].size + HEADERS, u64::saturating_mul))
-    });
-    names
-}
-
-fn pack(shared: &Shared, work: &Folder, selection: &Selection) -> io::Result<(File, Packed)> {
+fn pack(shared: &Shared, work: &Folder, selection: &Selection) -> io::Result<Offer> {
     shared.pause.wait_for_output()?;
     let marker = NamedTempFile::new_in(&shared.settings.folder)?;
     serde_json::to_writer(&marker, &Marker { time: clock::time(), lacks: selection.lacks.clone() })?;
-    let contents =
-        resuming::contents(shared, &selection.saved, Some(work), &selection.changes, None, Default::default())?;
-    let files = contents.items.iter().map(|item| (&*item.path, &*item.name));
-    let file = tempfile::tempfile_in(&shared.settings.folder)?;
-    // Programs keep deleting their temporary files.
-    let present = files.filter(|(path, _)| path.symlink_metadata().is_ok());
-    archive::pack(present.chain([(marker.path(), Path::new(MARKER))]), &file).map(|archive| (file, archive))
+    let mut contents = resuming::contents(shared, &selection.saved, Some(work), &selection.changes, Stage::Running)?;
+    contents.items.push(Item {
+        path: marker.path().into(),
+        name: MARKER.into(),
+        size: 0,
+        may_move: false,
+        replaces: None,
+    });
+    checkpoints::pack(shared, contents)
 }
 
 /// Turns the folder of a shell whose worker was killed into the result and the checkpoint of an interrupted run.
@@ -160,12 +131,14 @@ pub(crate) fn recover(shared: &Shared) -> io::Result<()> {
     let written = work.collect(true, true);
     shared.state.lock().saved.streams = streams;
     // Without it, the shell starts from the borrower's checkpoint, and says so.
-    let checkpoint = checkpoints::last(shared, &Cut::default(), Some(&work)).unwrap_or_default();
+    let ended = Ended { failure: Some(Cause::Lost), cut: Some(Cut::default()), ..Ended::default() };
+    let last = checkpoints::last::pack(shared, &ended, Some(&work), Default::default());
+    let checkpoint = last.checkpoint;
     let end = TaskEnd { attempt, failure: Some(Cause::Lost), duration: clock::time().since(started) };
     let details =
         Details { is_interrupted: true, has_whole_output: streams.are_whole, checkpoint, ..Details::of_slot() };
     let outcome = Outcome { run, end, started, value, archive: None, details };
-    let outcome = result::pack(outcome, &written, volume, storage)?;
+    let outcome = result::pack(outcome, &written, volume, storage, &last.offsets)?;
     Unfinished::forget(&shared.settings);
     shared.state.lock().finish(Some(outcome))
 }

@@ -1,30 +1,31 @@
-//! Packs the files that a task saves in its checkpoint folder, for the borrower to fetch.
+//! Saves the files of a running task, for the borrower to fetch.
 //!
-//! It prefers a moment when the whole folder is quiet. If none comes, it takes one when each changed file is either closed, or
-//! grows slowly like a log.
+//! It watches the checkpoint folder, and also the working folder if the job resumes. It prefers a moment when these are quiet. If none
+//! comes, it takes one when each changed file is either closed, or grows slowly like a log.
 //!
 //! A checkpoint includes the task's output and its changes to its working folder, as they were at the same moment.
 
+pub(crate) mod last;
+mod warnings;
+
 use std::{
     collections::BTreeSet,
-    fs::File,
     io,
     path::{Path, PathBuf},
+    sync::Arc,
     thread,
     time::Duration,
 };
 
+use self::warnings::{warn, warn_of};
 use crate::{
-    archive::{self, Purpose},
     clock,
+    delta::{self, MANIFEST, Stage},
     family::{self, Family, OpenFiles},
-    folder::Folder,
-    listing::{self, Listing},
-    messages::{self, Packed},
-    process::{Cut, note},
-    resuming,
-    scratch::Fallback,
-    state::{Running, Saved, Shared},
+    folder::{Changes, Folder},
+    listing::{self, Listing, has_shrunk},
+    resuming::{self, Contents},
+    state::{Offer, Running, Shared},
 };
 
 /// The pause between two looks at the folder.
@@ -33,10 +34,14 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 const REST: u32 = 10;
 /// The looks after which it stops waiting for a quiet folder.
 const PATIENCE: u32 = 5;
-/// The looks after which it stops waiting for outputs that are being written.
+/// The looks after which it stops waiting for files of the working folder that are being written.
 const OUTPUT_PATIENCE: u32 = 30;
 /// The looks after which a growing log alone is worth a checkpoint, and after which the user learns that there is none.
 const OVERDUE: u32 = 120;
+/// A program that saves several files in a row begins the next one within this time.
+const LULL: Duration = Duration::from_millis(200);
+/// How often it waits for such a time without a change.
+const LULL_ATTEMPTS: u32 = 5;
 /// The most bytes by which a log grows between two looks. Programs save their state much faster.
 const LOG_GROWTH: u64 = 256 << 10;
 
@@ -85,14 +90,8 @@ impl History {
     }
 }
 
-/// Returns whether a file is smaller than in a checkpoint, as it is while a program overwrites it.
-fn has_shrunk(packed: &Listing, name: &Path, size: u64) -> bool {
-    packed.get(name).is_some_and(|old| size < old.size)
-}
-
-/// Packs each new state of the folder, once the borrower has the one before.
+/// Offers each new state of the files, once the borrower has the one before.
 pub(crate) fn watch(shared: &Shared) {
-    let folder = shared.path("checkpoint");
     let mut history = History::default();
     while !shared.state.lock().has_ended {
         thread::sleep(INTERVAL);
@@ -100,15 +99,21 @@ pub(crate) fn watch(shared: &Shared) {
         let Some(running) = shared.state.lock().running.filter(is_wanted) else { continue };
         let Some(family) = shared.pause.family() else { continue };
         if history.run != running.run {
-            let packed = shared.state.lock().saved.listing.clone();
-            history = History { run: running.run, packed, ..History::default() };
+            history = History { run: running.run, ..History::default() };
         }
-        let listing = listing::contents(&folder);
-        let began = clock::now();
+        history.packed = shared.state.lock().saved.listing.clone();
+        let mut began = clock::now();
+        let work = shared.state.lock().folder.clone();
+        let listing = resuming::watched(shared, work.as_deref());
         let open = if listing.is_empty() { OpenFiles::default() } else { open_files(&family) };
-        let outcome = match history.look(listing, |name| open.may_be_incomplete(&folder.join(name))) {
-            Some(logs) => offer(shared, &mut history, &logs, &family),
-            None => resuming::ensure_readable(&folder),
+        let behind = history.behind;
+        let outcome = match history.look(listing, |path| is_awaited(shared, &open, path, behind)) {
+            Some(logs) => {
+                wait_for_lull(shared, &history, &logs, work.as_deref());
+                began = clock::now();
+                offer(shared, &mut history, &logs, &family)
+            }
+            None => resuming::ensure_readable(&shared.path("checkpoint")),
         };
         if let Some(error) = outcome.err().filter(|error| error.kind() == io::ErrorKind::PermissionDenied) {
             warn_of(shared, &error);
@@ -117,6 +122,8 @@ pub(crate) fn watch(shared: &Shared) {
                 "write the files in another folder, and move them into $TOMBOLO_CHECKPOINT when they are complete";
             warn(shared, Some(format!("cannot copy the checkpoint while its files change: {remedy}")));
         }
+        // If a file changes too much while it is read, the user's command asks again.
+        let _ = preview(shared, running.run, work.as_deref());
         thread::sleep((clock::now() - began) * REST);
     }
 }
@@ -126,16 +133,29 @@ fn open_files(task: &Family) -> OpenFiles {
     OpenFiles { known: family::all_written_files(), ..task.written_files() }
 }
 
-/// Replaces the warning about the task's checkpoint, and logs it if it is new.
-fn warn(shared: &Shared, warning: Option<String>) {
-    let previous = std::mem::replace(&mut shared.state.lock().saved.warning, warning.clone());
-    if let Some(text) = warning.filter(|warning| Some(warning) != previous.as_ref()) {
-        let _ = note(&shared.path("output"), &text);
-    }
+/// Returns whether a checkpoint that is `behind` by so many looks must wait for a file.
+fn is_awaited(shared: &Shared, open: &OpenFiles, path: &Path, behind: u32) -> bool {
+    open.may_be_incomplete(path) && (behind < OUTPUT_PATIENCE || path.starts_with(shared.path("checkpoint")))
 }
 
-pub(crate) fn warn_of(shared: &Shared, error: &io::Error) {
-    warn(shared, Some(format!("the checkpoint was not updated, because {error}")));
+/// Avoids the moment between two files of one save, if the task has not been quiet anyway.
+fn wait_for_lull(shared: &Shared, history: &History, logs: &BTreeSet<PathBuf>, work: Option<&Folder>) {
+    if history.behind < PATIENCE {
+        return;
+    }
+    let without_logs = |mut listing: Listing| {
+        listing.retain(|path, _| !logs.contains(path));
+        listing
+    };
+    let mut before = without_logs(history.seen.clone());
+    for _ in 0..LULL_ATTEMPTS {
+        thread::sleep(LULL);
+        let now = without_logs(resuming::watched(shared, work));
+        if now == before {
+            return;
+        }
+        before = now;
+    }
 }
 
 /// Makes a checkpoint of the running task, and offers it to the borrower.
@@ -147,86 +167,97 @@ fn offer(shared: &Shared, history: &mut History, logs: &BTreeSet<PathBuf>, famil
     if shared.pause.family().is_none_or(|paused| paused.leader != family.leader) {
         return Ok(());
     }
-    let Some((file, packed, saved)) = copied? else {
+    let Some((offer, listing, open)) = copied? else {
         let has_tried_pausing = std::mem::replace(&mut history.needs_pause, true);
-        return if has_tried_pausing { Ok(()) } else { offer(shared, history, logs, family) };
+        return if has_tried_pausing { Ok(()) } else { self::offer(shared, history, logs, family) };
     };
-    history.packed = saved.listing.clone();
     history.behind = 0;
-    warn(shared, saved.warning.clone());
+    warn(shared, None);
     shared.change(|state| {
-        if state.offer(history.run, file, packed) {
-            state.saved = saved;
+        let is_offered = state.offer(history.run, offer);
+        if is_offered {
+            state.saved.listing = listing;
+            state.saved.open = open;
         }
     });
     Ok(())
 }
 
-/// Copies the task's files; `None` if they have changed meanwhile. The copy has no name, so it isn't charged to the job.
+/// Copies the task's changed files; `None` if they have changed again meanwhile. Also returns the watched files, and the open ones.
 fn copy(
     shared: &Shared,
     history: &History,
     logs: &BTreeSet<PathBuf>,
     family: &Family,
     is_paused: bool,
-) -> io::Result<Option<(File, Packed, Saved)>> {
+) -> io::Result<Option<(Offer, Listing, BTreeSet<PathBuf>)>> {
     let folder = shared.path("checkpoint");
     let work = shared.state.lock().folder.clone();
     let list_changes = || work.as_deref().map(Folder::changes).unwrap_or_default();
-    let listing = listing::contents(&folder);
+    let saved = listing::contents(&folder);
     let changes = list_changes();
+    let watched = resuming::watched_among(shared, &saved, work.as_deref(), &changes);
     let open = open_files(family);
-    let differs = |name: &PathBuf, other: &Listing| listing.get(name) != other.get(name) && !logs.contains(name);
+    let differs = |path: &PathBuf, other: &Listing| watched.get(path) != other.get(path) && !logs.contains(path);
     let is_saving =
-        listing.keys().any(|name| differs(name, &history.seen) && open.may_be_incomplete(&folder.join(name)));
-    let mut large_outputs = changes.outputs.iter().filter(|(_, stamp)| stamp.size > LOG_GROWTH);
-    let is_writing = large_outputs.any(|(name, _)| open.may_be_incomplete(&shared.path("work").join(name)));
-    if listing.is_empty() || is_saving || is_writing && history.behind < OUTPUT_PATIENCE {
+        watched.keys().any(|path| differs(path, &history.seen) && is_awaited(shared, &open, path, history.behind));
+    let open_before = shared.state.lock().saved.open.clone();
+    let large_outputs = changes.outputs.iter().filter(|(_, stamp)| stamp.size > LOG_GROWTH);
+    let mut large_outputs = large_outputs.map(|(name, _)| shared.path("work").join(name));
+    // A file that stays open from one checkpoint to the next is a log.
+    let is_writing =
+        large_outputs.any(|path| !open_before.contains(&path) && is_awaited(shared, &open, &path, history.behind));
+    if watched.is_empty() || is_saving || is_writing {
         return Err(io::ErrorKind::ResourceBusy.into());
     }
     shared.pause.wait_for_output()?;
-    let Saved { mut scratch, streams, .. } = shared.state.lock().saved.clone();
-    let fallback = scratch.record(&listing, &changes);
-    let contents = resuming::contents(shared, &listing, work.as_deref(), &changes, fallback, scratch.findings)?;
-    let file = tempfile::tempfile_in(&shared.settings.folder)?;
-    let packed = archive::pack(contents.items.iter().map(|item| (&item.path, &item.name)), &file);
+
+    let offer = pack(shared, resuming::contents(shared, &saved, work.as_deref(), &changes, Stage::Running)?);
     let after = listing::contents(&folder);
     // The setup's servers keep running during a pause.
     let is_consistent = if is_paused {
-        !listing.keys().any(|name| differs(name, &after))
+        saved.iter().all(|(name, stamp)| after.get(name) == Some(stamp) || logs.contains(&folder.join(name)))
     } else {
-        after == listing && list_changes() == changes
+        after == saved && list_changes() == changes
     };
-    let saved = Saved { listing, open: open.known, scratch, streams, warning: fallback.map(Fallback::warning) };
-    is_consistent.then(|| packed.map(|packed| (file, packed, saved))).transpose()
+    if is_consistent { Ok(Some((offer?, watched, open.known))) } else { Ok(None) }
 }
 
-/// Packs what a stopped task has left, unless a signal may have stopped it in the middle of saving.
-pub(crate) fn last(shared: &Shared, cut: &Cut, work: Option<&Folder>) -> io::Result<Option<(u64, Packed)>> {
-    let folder = shared.path("checkpoint");
-    let listing = listing::contents(&folder);
-    if listing.is_empty() {
-        return resuming::ensure_readable(&folder).map(|()| None);
+/// Offers the outputs as they are now, if the borrower has asked for that and lacks them.
+fn preview(shared: &Shared, run: u64, work: Option<&Folder>) -> io::Result<()> {
+    let is_wanted = |running: Running| running.wants_preview && running.checkpoint.is_none();
+    if !shared.state.lock().running.is_some_and(is_wanted) {
+        return Ok(());
     }
-    let mut saved = shared.state.lock().saved.clone();
-    for (name, stamp) in listing.iter().filter(|(name, stamp)| saved.listing.get(*name) != Some(*stamp)) {
-        let path = folder.join(name);
-        if cut.killed.may_be_incomplete(&path) && !saved.open.contains(&path)
-            || cut.open.may_be_incomplete(&path) && has_shrunk(&saved.listing, name, stamp.size)
-        {
-            let is_certain = cut.open.known.contains(&path);
-            let writer = if is_certain { "the task was still" } else { "another user's process may have been" };
-            return Err(io::Error::other(format!("{writer} writing {}", name.display())));
+    let saved = listing::contents(&shared.path("checkpoint"));
+    let mut changes = work.map(Folder::changes).unwrap_or_default();
+    // If the task resumes, its next checkpoint starts from this one, which must therefore have the same files.
+    if !resuming::resumes(shared, &saved) {
+        changes = Changes { outputs: changes.outputs, ..Changes::default() };
+    }
+    let offer = pack(shared, resuming::contents(shared, &saved, work, &changes, Stage::Preview)?)?;
+    shared.change(|state| {
+        state.running.iter_mut().for_each(|running| running.wants_preview = false);
+        if offer.delta.index != *state.saved.base {
+            state.offer(run, offer);
         }
-    }
-    let changes = work.map(Folder::changes).unwrap_or_default();
-    let fallback = saved.scratch.record(&listing, &changes);
-    let contents = resuming::contents(shared, &listing, work, &changes, fallback, saved.scratch.findings)?;
-    let id = messages::new_id();
-    let parcel = shared.parcel(id);
-    let packed = parcel.pack(&contents.items, Purpose::Checkpoint).inspect_err(|_| parcel.remove())?;
-    warn(shared, fallback.map(Fallback::warning));
-    Ok(packed.map(|packed| (id, packed)))
+    });
+    Ok(())
+}
+
+/// Copies what the borrower lacks of a checkpoint. The copy has no name, so it isn't charged to the job.
+pub(crate) fn pack(shared: &Shared, contents: Contents) -> io::Result<Offer> {
+    let state = shared.state.lock();
+    let base = Arc::clone(&state.saved.base);
+    let known = Arc::clone(&state.saved.digests);
+    drop(state);
+    let open = family::all_written_files();
+    let file = tempfile::tempfile_in(&shared.settings.folder)?;
+    let mut writer = delta::Writer::new(&file, &base, &known, &open);
+    contents.items.iter().try_for_each(|item| writer.add(item, false))?;
+    writer.add_bytes(MANIFEST, &serde_json::to_vec(&contents.manifest)?)?;
+    let delta = writer.finish(contents.summary)?;
+    Ok(Offer { file, delta })
 }
 
 #[cfg(test)]

@@ -19,10 +19,10 @@ use rustix::{
     io::Errno,
 };
 use serde::{Deserialize, Serialize};
-use tree::Kind;
+use tree::{Kind, Listed, Sink, Source};
 
 use crate::{
-    clock,
+    Settings, clock,
     input::{self, Extent},
     listing::{self, Listing, Stamp, add, contents, everything},
     originals::Originals,
@@ -50,8 +50,6 @@ pub(crate) struct Changes {
     pub(crate) outputs: Listing,
     /// All other new or edited files.
     pub(crate) scratch: Listing,
-    /// Whether some of those have replaced files of the input or the setup.
-    pub(crate) has_edits: bool,
     pub(crate) deleted: Vec<PathBuf>,
 }
 
@@ -146,6 +144,8 @@ impl Wanted {
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
     sources: Vec<PathBuf>,
+    /// If it is the image's own folder: the folders in it that are none of a task's business.
+    foreign: Option<BTreeSet<PathBuf>>,
     /// The scattered files of the running task, whose archive is the last source.
     own: Option<Vec<PathBuf>>,
     wanted: Vec<Wanted>,
@@ -181,6 +181,27 @@ impl Folder {
         Ok(Some(Self { unpacked: contents(&folder.path), ..folder }))
     }
 
+    /// Returns the folder in which an image starts its programs. All that a task writes there is scratch files.
+    pub(crate) fn of_image(path: PathBuf) -> Self {
+        let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+        let mut foreign =
+            BTreeSet::from_iter(mounts.lines().filter_map(|line| line.split(' ').nth(1)).map(PathBuf::from));
+        if path.parent().is_none() {
+            foreign.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
+        }
+        foreign.retain(|folder| !path.starts_with(folder));
+        Self { foreign: Some(foreign), wanted: Vec::new(), ..Self::unlisted(path, &[], &[]) }
+    }
+
+    pub(crate) const fn is_of_image(&self) -> bool {
+        self.foreign.is_some()
+    }
+
+    /// Returns whether a task's changes to it are undone before the next one.
+    pub(crate) fn is_reset(&self, settings: &Settings) -> bool {
+        !settings.shares_folder && self.path.parent().is_some()
+    }
+
     /// Opens the folder that a killed worker has left. Files count as written unless they have one of these fingerprints.
     pub(crate) fn reopen(path: PathBuf, out: &[String], fingerprints: Vec<u64>, origins: Origins) -> Self {
         let fingerprints = BTreeSet::from_iter(fingerprints);
@@ -209,6 +230,7 @@ impl Folder {
         Self {
             path,
             sources: Vec::new(),
+            foreign: None,
             own: None,
             wanted,
             created,
@@ -273,7 +295,7 @@ impl Folder {
         }
         self.before.append(&mut listing);
         if self.initial.is_none() {
-            self.initial = Some(self.list_except(&is_cache));
+            self.initial = Some(self.list_without_caches(&everything()));
             let gone = self.unpacked.keys().filter(|name| self.is_wanted(name) && !self.had(name));
             self.gone_since_setup = gone.cloned().collect();
         }
@@ -336,14 +358,15 @@ impl Folder {
         let Some(initial) = &self.initial else { return Changes::default() };
         let written = self.written(false).files.into_keys();
         let outputs: Listing = written.filter_map(|name| self.stamp(&name).map(|stamp| (name, stamp))).collect();
-        let mut scratch = self.list_except(&is_cache);
+        let mut scratch = self.list_without_caches(&self.touched);
         let is_gone = |name: &&PathBuf| !scratch.contains_key(*name) && self.stamp(name).is_none();
-        let deleted = initial.keys().filter(is_gone).cloned().collect();
+        let touched = self.touched.iter().flat_map(|part| listing::below(initial, part));
+        let deleted = Vec::from_iter(BTreeSet::from_iter(touched.filter(is_gone).cloned()));
         scratch.retain(|name, now| {
             let is_same = initial.get(name).is_some_and(|old| self.is_untouched(old, now));
             !(is_same || outputs.contains_key(name) || now.modified.is_none() && is_cache(&self.path.join(name)))
         });
-        Changes { has_edits: scratch.keys().any(|name| self.had(name)), outputs, scratch, deleted }
+        Changes { outputs, scratch, deleted }
     }
 
     /// Returns whether a file is unchanged, or was only restored before this task.
@@ -352,8 +375,9 @@ impl Folder {
         old == now || is_older && *old == Stamp { changed: old.changed, ..*now }
     }
 
-    fn list_except(&self, is_skipped: &dyn Fn(&Path) -> bool) -> Listing {
-        listing::of_parts(&self.path, &everything(), is_skipped)
+    fn list_without_caches(&self, parts: &BTreeSet<PathBuf>) -> Listing {
+        let is_foreign = |folder: &Path| self.foreign.as_ref().is_some_and(|foreign| foreign.contains(folder));
+        listing::of_parts(&self.path, parts, &|folder| is_foreign(folder) || folder != self.path && is_cache(folder))
     }
 
     /// Lists the named paths, and the other wanted files at and below some paths.
@@ -547,7 +571,27 @@ pub(crate) fn merge(from: &Path, to: &Path) -> io::Result<()> {
         (true, Ok(false)) => fs::remove_file(to)?,
         (false, Ok(false)) | (_, Err(_)) => {}
     }
-    fs::rename(from, to)
+    match fs::rename(from, to) {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            copy_tree(from, to).and_then(|()| remove_any(from))
+        }
+        moved => moved,
+    }
+}
+
+/// Copies a file or a folder to a path with the same last name.
+fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    let (source, name) = Source::around(from)?;
+    let mut sink = Sink::exact(to.parent().unwrap_or(to))?;
+    let mut walk = source.walk(name)?;
+    while let Some(Listed { entry, .. }) = walk.next().transpose()? {
+        if entry.kind == Kind::File {
+            sink.create(&entry, walk.source().read(&entry.path)?.0)?;
+        } else {
+            sink.create(&entry, io::empty())?;
+        }
+    }
+    sink.finish()
 }
 
 /// Makes a folder exist, without contents.

@@ -11,7 +11,7 @@
 //! | `messages.rs`, `server.rs` | the messages between borrower and worker; the worker's end of their connections |
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
-//! | `resuming.rs`, `scratch.rs` | the working folder in a checkpoint; what happens if it is too large |
+//! | `resuming.rs`, `selection.rs` | the working folder in a checkpoint; which files fit into a limit |
 //! | `input.rs` | the files of the job's input |
 //! | `supplies.rs` | the input files that only single tasks get |
 //! | `originals.rs` | the digests of the input files that a task has changed |
@@ -34,7 +34,8 @@
 //! | `bash.rs`, `leftovers.rs` | the shell that runs a script; the processes that a task leaves running |
 //! | `templates.rs` | the variables that have placeholders |
 //! | `folder.rs`, `listing.rs` | the working folder; lists of its files |
-//! | `archive.rs`, `checkpoints.rs` | archives of files; those that a task saves while it runs |
+//! | `archive.rs` | archives of files |
+//! | `checkpoints.rs`, `delta.rs` | when a task's files are saved; the differences from the last save |
 
 pub mod archive;
 mod autosave;
@@ -43,6 +44,7 @@ pub mod bash;
 mod checkpoints;
 mod clock;
 pub mod command;
+pub mod delta;
 mod diagnosis;
 mod entering;
 mod family;
@@ -66,7 +68,7 @@ mod result;
 mod resuming;
 mod runner;
 mod salvage;
-mod scratch;
+mod selection;
 mod server;
 pub mod session;
 mod shell;
@@ -126,7 +128,7 @@ pub struct Settings {
     pub shares_folder: bool,
     /// The folders for temporary files, which are reset along with the working folder.
     pub temporary: Vec<PathBuf>,
-    /// The working folder of a job without files, if that is reset.
+    /// The working folder of a job without files.
     pub image_folder: Option<PathBuf>,
 }
 
@@ -155,7 +157,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         command,
         shares_folder: std::env::var_os(SHARED_FOLDER_VARIABLE).is_some(),
         temporary: Vec::from_iter(temporary.filter(|_| is_contained).collect::<BTreeSet<_>>()),
-        image_folder: resettable(".".into()).filter(|_| is_contained),
+        image_folder: std::env::current_dir().ok().filter(|path| is_contained && !path.starts_with(JOB_FOLDER)),
     };
     if let Ok(limit) = std::env::var(SALVAGE_VARIABLE) {
         return salvage::run(&settings, limit.parse().ok());

@@ -35,6 +35,10 @@ impl Stamp {
         }
     }
 
+    pub(crate) const fn is_file_or_link(&self) -> bool {
+        matches!(FileType::from_raw_mode(self.mode), FileType::RegularFile | FileType::Symlink)
+    }
+
     /// Returns a stamp with only the kind and the size of an entry.
     pub(crate) fn of_kind(entry: &Entry) -> Self {
         let kind = match entry.kind {
@@ -92,9 +96,19 @@ pub(crate) fn add(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bo
     listing.extend(found.into_iter().map(|(name, stamp)| (above.join(name), stamp)));
 }
 
+/// Returns whether a file is smaller than in a listing, as it is while a program overwrites it.
+pub(crate) fn has_shrunk(earlier: &Listing, name: &Path, size: u64) -> bool {
+    earlier.get(name).is_some_and(|old| size < old.size)
+}
+
+/// Returns the names at and below a path.
+pub(crate) fn below<'a>(listing: &'a Listing, part: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
+    listing.range(part.to_owned()..).map(|(name, _)| name).take_while(move |name| name.starts_with(part))
+}
+
 /// Removes the entries at and below a path.
 pub(crate) fn remove_below(listing: &mut Listing, part: &Path) {
-    let count = listing.range(part.to_owned()..).take_while(|(name, _)| name.starts_with(part)).count();
+    let count = below(listing, part).count();
     listing.extract_if(part.to_owned().., |_, _| true).take(count).for_each(drop);
 }
 

@@ -51,7 +51,9 @@ pub enum Call {
     Fetch { id: u64, from: u64, until: Option<u64> },
     /// An [`OutputPart`] follows with its bytes, or `null` if the task doesn't run. The offsets count only for the same run.
     Output { task: u32, run: Option<u64>, from: [u64; 2] },
-    /// The borrower sends so many bytes of a checkpoint, and the worker `true` once it has them.
+    /// The worker offers the outputs of this task as they are now, if they have changed. Nothing follows.
+    Preview { task: u32 },
+    /// The borrower sends so many bytes of a checkpoint as tar, and the worker `true` once it has them.
     Restore { task: u32, size: u64 },
     /// The worker repeatedly sends a list of the tasks whose scattered files it needs, which may be empty. The borrower responds
     /// with a list of [`Supply`] for the first few, followed by their archives.
@@ -97,16 +99,19 @@ pub enum Order {
     Plan(Assignment),
     /// The worker may remove the results and checkpoints with these ids.
     Remove(Vec<u64>),
+    /// The borrower hasn't stored the checkpoint with this id, so the next one must not depend on earlier ones.
+    Reject(u64),
     Alive,
 }
 
 /// A message of the worker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::large_enum_variant, reason = "most reports are outcomes, and none is stored")]
 pub enum Report {
     Progress(Progress),
     Ended(Outcome),
-    /// The running task has saved files.
+    /// The running task has saved files, of which the archive is a [delta](crate::delta).
     Checkpoint {
         task: u32,
         id: u64,
@@ -149,7 +154,13 @@ pub struct Details {
     /// Whether it lacks files that the task has written, because they couldn't be read or packed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
-    /// The checkpoint that a stopped task has left, with its id. The worker removes it along with the result.
+    /// Whether the task's next run continues from a checkpoint. The borrower sets this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_resumable: bool,
+    /// The parts of its archive that its checkpoint has too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub overlaps: Vec<Overlap>,
+    /// The checkpoint that the task has left, with its id. The worker removes it along with the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<(u64, Packed)>,
     /// The most bytes of memory that its container has used, without the page cache.
@@ -192,6 +203,14 @@ impl Outcome {
     pub fn inline(&self) -> Option<u64> {
         self.archive.map(|archive| archive.size).filter(|size| *size <= MAX_INLINE)
     }
+}
+
+/// Some bytes of a result, and where they are in the content of a checkpoint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overlap {
+    pub result: u64,
+    pub checkpoint: u64,
+    pub length: u64,
 }
 
 /// An archive.

@@ -32,6 +32,9 @@ pub(crate) struct Item {
     pub(crate) replaces: Option<Digest>,
 }
 
+/// Where an archive has the contents of its files.
+pub(crate) type Extents = Vec<(PathBuf, std::ops::Range<u64>)>;
+
 /// An archive on the worker's volume.
 pub(crate) struct Parcel(PathBuf);
 
@@ -54,35 +57,45 @@ impl Parcel {
         parts.filter_map(|part| Some((part.file_name().to_str()?.parse().ok()?, part.path()))).collect()
     }
 
-    /// Packs the items; `None` if there are none.
-    pub(crate) fn pack(&self, items: &[Item], purpose: Purpose) -> io::Result<Option<Packed>> {
+    /// Packs the items as a result; `None` if there are none. Also returns where the contents of each file are.
+    pub(crate) fn pack(&self, items: &[Item]) -> io::Result<Option<(Packed, Extents)>> {
         if items.is_empty() {
             return Ok(None);
         }
-        let mut movable = BTreeSet::new();
-        if items.iter().map(|item| item.size).sum::<u64>() > MAX_COPIED {
-            // A server started by the setup would keep writing to the file after it was moved.
-            let open = family::all_written_files();
-            let closed = items.iter().filter(|item| item.may_move && item.size > 0 && !open.contains(&item.path));
-            movable.extend(closed.map(|item| &*item.path));
-            fs::create_dir(self.parts_folder())?;
-        }
+        let movable = movable(items);
         let files = items.iter().map(|item| (&item.path, &item.name, item.replaces));
-        let mut moves = Vec::new();
-        let packed = archive::pack_with(files, File::create(&self.0)?, purpose, |path, contents, to| {
+        let mut gaps = Vec::new();
+        let mut extents = Vec::new();
+        let packed = archive::pack_with(files, self.create()?, Purpose::Result, |path, contents, to| {
+            extents.push((path.to_owned(), to.size()..to.size() + contents.limit()));
             let contents = &mut archive::padded(contents);
             if movable.contains(path) {
-                moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
+                gaps.push((path.to_owned(), to.size()));
                 to.skip(contents)
             } else {
                 io::copy(contents, to).map(drop)
             }
         })?;
-        for (path, part) in moves {
-            // A file may be in both a result and a checkpoint. The runner removes the originals.
-            fs::hard_link(&path, &part).or_else(|_| fs::copy(&path, &part).map(drop))?;
+        self.fill(&gaps)?;
+        Ok(Some((packed, extents)))
+    }
+
+    /// Creates the file for all that isn't moved.
+    pub(crate) fn create(&self) -> io::Result<File> {
+        File::create(&self.0)
+    }
+
+    /// Adds the files that belong at these offsets.
+    pub(crate) fn fill(&self, gaps: &[(PathBuf, u64)]) -> io::Result<()> {
+        if !gaps.is_empty() {
+            fs::create_dir(self.parts_folder())?;
         }
-        Ok(Some(packed))
+        for (path, offset) in gaps {
+            let part = self.parts_folder().join(offset.to_string());
+            // A file may be in both a result and a checkpoint. The runner removes the originals.
+            fs::hard_link(path, &part).or_else(|_| fs::copy(path, &part).map(drop))?;
+        }
+        Ok(())
     }
 
     /// Returns the size of the whole archive, as far as its files exist.
@@ -114,4 +127,15 @@ impl Parcel {
         let _ = fs::remove_file(&self.0);
         let _ = folder::remove_any(&self.parts_folder());
     }
+}
+
+/// Returns the files that are better moved than copied.
+pub(crate) fn movable(items: &[Item]) -> BTreeSet<&Path> {
+    if items.iter().map(|item| item.size).sum::<u64>() <= MAX_COPIED {
+        return BTreeSet::new();
+    }
+    // A server started by the setup would keep writing to the file after it was moved.
+    let open = family::all_written_files();
+    let closed = items.iter().filter(|item| item.may_move && item.size > 0 && !open.contains(&item.path));
+    closed.map(|item| &*item.path).collect()
 }

@@ -63,7 +63,7 @@ pub(crate) const NOT_EXECUTABLE: i32 = 126;
 /// The exit code of a task whose command has succeeded, but whose other processes were killed before they could finish.
 const UNFINISHED: i32 = 1;
 /// Shells add this to the number of the signal that has ended a program.
-const SIGNALLED: i32 = 128;
+pub(crate) const SIGNALLED: i32 = 128;
 
 /// Why a program must end early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Decides what goes into the result of a task, and names what doesn't.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File},
     io,
     path::{Path, PathBuf},
@@ -12,9 +12,9 @@ use rear_proto::{tasks::RESULTS_FOLDER, workload::Cause};
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::{
-    archive::{DELETED, FILES, Purpose, STREAMS, max_size},
+    archive::{DELETED, FILES, STREAMS, max_size},
     folder::{Written, is_unreadable},
-    messages::Outcome,
+    messages::{Outcome, Overlap},
     parcel::{Item, Parcel},
     process::note,
 };
@@ -23,6 +23,10 @@ use crate::{
 const MAX_NAMED: usize = 5;
 /// The most bytes for the headers of a file, with the longest name and the longest target of a link.
 const HEADERS: u64 = 16 << 10;
+/// A smaller file arrives sooner than the response to a further request.
+const LEAST_OVERLAP: u64 = 256 << 10;
+/// So many fit into a message, beside the rest of a result.
+const MAX_OVERLAPS: usize = 4096;
 /// The bytes that a shell sets aside for its result. They are enough for the headers of several thousand files.
 const RESERVE: u64 = 8 << 20;
 
@@ -33,8 +37,14 @@ pub(crate) fn reserve(volume: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Adds the output and the written files on the worker's volume to a result.
-pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, storage: u64) -> io::Result<Outcome> {
+/// Adds the output and the written files on the worker's volume to a result. Its checkpoint has some files at these `offsets`.
+pub(crate) fn pack(
+    mut outcome: Outcome,
+    written: &Written,
+    volume: &Path,
+    storage: u64,
+    offsets: &BTreeMap<PathBuf, u64>,
+) -> io::Result<Outcome> {
     let output = volume.join("output");
     let parcel = Parcel::new(&volume.join(RESULTS_FOLDER), outcome.run);
     let failure = &mut outcome.end.failure;
@@ -78,13 +88,19 @@ pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, stora
         may_move: false,
         replaces: *replaces,
     }));
-    outcome.archive = parcel.pack(&items, Purpose::Result).or_else(|error| {
+    let packed = parcel.pack(&items).or_else(|error| {
         parcel.remove();
         *failure = failure.or(Some(cause_of(&error)));
         outcome.details.is_incomplete = true;
         notes.push(format!("cannot pack the files of the task: {error}"));
-        parcel.pack(&streams(&output), Purpose::Result)
+        parcel.pack(&streams(&output))
     })?;
+    let (archive, extents) = packed.unzip();
+    let overlaps = extents.into_iter().flatten().filter_map(|(path, range)| {
+        Some(Overlap { result: range.start, checkpoint: *offsets.get(&path)?, length: range.end - range.start })
+    });
+    outcome.details.overlaps = overlaps.filter(|overlap| overlap.length >= LEAST_OVERLAP).take(MAX_OVERLAPS).collect();
+    outcome.archive = archive;
     Ok(outcome)
 }
 

@@ -7,33 +7,31 @@ use std::{
     io,
     os::unix::fs::{PermissionsExt as _, lchown},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
+use kernel::Span;
 use rear_proto::workload::Cause;
 use rustix::process::{getegid, geteuid};
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
+use tree::Index;
 
 use crate::{
     archive,
     baseline::Baseline,
+    delta::{INDEX, MANIFEST, OUTPUTS, SCRATCH, Stage, Summary, Tally},
     folder::{self, Changes, Folder, InputVersion},
     listing::{self, Listing, Stamp},
     parcel::Item,
     process::note,
     result::name_some,
-    scratch::{Fallback, Findings},
     state::{Saved, Shared},
     streams::{self, Streams},
     sudo,
 };
 
-/// The folder of a checkpoint with the task's outputs.
-const OUTPUTS: &str = ".task-outputs";
-/// The folder with the other files that it has created or edited.
-const SCRATCH: &str = ".task-scratch";
-/// The file with the [`Manifest`].
-const MANIFEST: &str = ".task-changes";
+/// The file of the checkpoint folder by which a shell knows that it has run before. It is empty, or describes a small checkpoint.
+pub(crate) const MARKER: &str = "session";
 /// The permissions that a folder gets by default, under either of the usual umasks.
 const USUAL_MODES: [u32; 2] = [0o755, 0o775];
 
@@ -48,16 +46,26 @@ const FRESH_SERVERS: &str = "checkpoints don't save the state of servers that --
 /// What the files of a checkpoint don't show. Names needn't be valid UTF-8.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Manifest {
+pub(crate) struct Manifest {
     /// Folders come before their contents.
     deleted: Vec<OsString>,
     /// The input files that the task has edited or deleted.
     originals: Vec<(OsString, InputVersion)>,
     /// Unusual owners and permissions, by their paths in the worker's folder.
     attributes: Vec<(OsString, Attributes)>,
+    /// The names of some scratch files that it lacks.
+    pub(crate) lacks: Option<String>,
+    /// Only in checkpoints of version 0.6 that lack all their scratch files.
     fallback: Option<Fallback>,
-    findings: Findings,
     streams: Streams,
+}
+
+/// How a task continues without its scratch files.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Fallback {
+    FreshFiles,
+    StartOver,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -79,26 +87,52 @@ impl Attributes {
 /// The files of a checkpoint, ready to be packed.
 pub(crate) struct Contents {
     pub(crate) items: Vec<Item>,
-    _manifest: NamedTempFile,
+    pub(crate) manifest: Manifest,
+    pub(crate) summary: Summary,
 }
 
 /// How a task has started, if it had a checkpoint.
 #[derive(Default)]
 pub(crate) struct Resumed {
     notes: Vec<String>,
-    /// The checkpoint folder at its start, if its working folder wasn't fresh.
+    /// The watched files at its start, if its working folder wasn't fresh.
     saved: Option<Listing>,
 }
 
 impl Resumed {
     /// Returns the notes for the task's result.
-    pub(crate) fn into_notes(mut self, shared: &Shared, failure: Option<Cause>) -> Vec<String> {
-        let is_unchanged = |saved| saved == listing::contents(&shared.path("checkpoint"));
+    pub(crate) fn into_notes(mut self, shared: &Shared, work: Option<&Folder>, failure: Option<Cause>) -> Vec<String> {
+        let is_unchanged = |saved| saved == watched(shared, work);
         if matches!(failure, Some(Cause::Exited(_))) && self.saved.is_some_and(is_unchanged) {
             self.notes.push(UNREPEATABLE.to_owned());
         }
         self.notes
     }
+}
+
+/// Returns whether the next run of a task with this checkpoint folder continues from its files.
+pub(crate) fn resumes(shared: &Shared, saved: &Listing) -> bool {
+    !saved.is_empty() || shared.state.lock().resumes()
+}
+
+/// Returns the files whose changes lead to a checkpoint, by their absolute paths.
+pub(crate) fn watched(shared: &Shared, work: Option<&Folder>) -> Listing {
+    let resumes = shared.state.lock().resumes();
+    let changes = work.filter(|_| resumes).map(Folder::changes).unwrap_or_default();
+    watched_among(shared, &listing::contents(&shared.path("checkpoint")), work, &changes)
+}
+
+/// The same, for files that have been listed already.
+pub(crate) fn watched_among(shared: &Shared, saved: &Listing, work: Option<&Folder>, changes: &Changes) -> Listing {
+    let folder = shared.path("checkpoint");
+    let mut watched = Listing::from_iter(saved.iter().map(|(name, stamp)| (folder.join(name), *stamp)));
+    let resumes = shared.state.lock().resumes();
+    if let Some(work) = work.filter(|_| resumes) {
+        watched
+            .extend(changes.outputs.iter().chain(&changes.scratch).map(|(name, stamp)| (work.path.join(name), *stamp)));
+        watched.extend(changes.deleted.iter().map(|name| (work.path.join(name), Stamp::default())));
+    }
+    watched
 }
 
 /// Lists the contents of a checkpoint. Fails with `PermissionDenied` if it would be incomplete.
@@ -107,29 +141,36 @@ pub(crate) fn contents(
     saved: &Listing,
     work: Option<&Folder>,
     changes: &Changes,
-    fallback: Option<Fallback>,
-    findings: Findings,
+    stage: Stage,
 ) -> io::Result<Contents> {
-    let nothing = Changes::default();
-    let Changes { scratch, deleted, .. } = if fallback.is_none() { changes } else { &nothing };
-    let touched = changes.outputs.keys().chain(scratch.keys()).chain(deleted);
-    let top = listing::stamp(&shared.path("checkpoint")).ok_or(io::ErrorKind::NotFound)?;
+    let Changes { outputs, scratch, deleted } = changes;
+    let touched = outputs.keys().chain(scratch.keys()).chain(deleted);
+    let folder = shared.path("checkpoint");
+    let top = listing::stamp(&folder).ok_or(io::ErrorKind::NotFound)?;
     let mut manifest = Manifest {
         deleted: deleted.iter().map(OsString::from).collect(),
         originals: touched.filter_map(|name| Some((name.into(), work?.input_version(name)?))).collect(),
         attributes: Vec::from_iter(Attributes::if_unusual(&top).map(|attributes| ("checkpoint".into(), attributes))),
-        fallback,
-        findings,
         streams: shared.state.lock().saved.streams,
+        ..Manifest::default()
     };
-    let mut items = Vec::from_iter(streams::items(&shared.path("output")));
-    let is_reset = !shared.settings.shares_folder;
-    for (root, prefix, listing) in
-        [("checkpoint", "", saved), ("work", OUTPUTS, &changes.outputs), ("work", SCRATCH, scratch)]
-    {
+    let resumes = shared.settings.is_shell || resumes(shared, saved);
+    let mut items = Vec::new();
+    if resumes || matches!(stage, Stage::Interrupted | Stage::Failed) {
+        items.extend(streams::items(&shared.path("output")));
+    }
+    let mut unique = Tally::default();
+    let is_reset = work.is_some_and(|work| work.is_reset(&shared.settings));
+    for (root, prefix, listing) in [("checkpoint", "", saved), ("work", SCRATCH, scratch), ("work", OUTPUTS, outputs)] {
+        let source = work.filter(|_| !prefix.is_empty()).map_or(&folder, |work| &work.path);
         for (name, stamp) in listing {
-            let path = shared.path(root).join(name);
+            let path = source.join(name);
             ensure_readable(&path)?;
+            let is_marker = prefix.is_empty() && shared.settings.is_shell && name == Path::new(MARKER);
+            if stamp.is_file_or_link() && !is_marker && !(prefix == OUTPUTS && stage.has_ended()) {
+                let shown = if prefix.is_empty() { Path::new("$TOMBOLO_CHECKPOINT") } else { Path::new("") };
+                unique.add(&shown.join(name), stamp.size);
+            }
             let is_cleared =
                 prefix.is_empty() || prefix == OUTPUTS && work.is_some_and(|work| work.is_new_output(name));
             let may_move = is_reset || is_cleared;
@@ -139,12 +180,7 @@ pub(crate) fn contents(
             );
         }
     }
-    let file = NamedTempFile::new_in(&shared.settings.folder)?;
-    let bytes = serde_json::to_vec(&manifest)?;
-    fs::write(&file, &bytes)?;
-    let size = bytes.len() as u64;
-    items.push(Item { path: file.path().into(), name: MANIFEST.into(), size, may_move: true, replaces: None });
-    Ok(Contents { items, _manifest: file })
+    Ok(Contents { items, manifest, summary: Summary { stage, resumes, duration: Span::default(), unique } })
 }
 
 pub(crate) fn ensure_readable(path: &Path) -> io::Result<()> {
@@ -170,18 +206,17 @@ pub(crate) fn restore(
     // Without its name, the archive isn't charged to the job.
     fs::remove_file(shared.restored(task))?;
     archive::unpack(archive, &saved)?;
-    let mut manifest = Manifest::default();
-    if let Ok(bytes) = fs::read(saved.join(MANIFEST)) {
-        fs::remove_file(saved.join(MANIFEST))?;
-        manifest = serde_json::from_slice(&bytes)?;
-    }
+    let manifest = take_file(&saved.join(MANIFEST))?.map(|bytes| serde_json::from_slice(&bytes)).transpose()?;
+    let manifest: Manifest = manifest.unwrap_or_default();
+    let base = Index::decode(take_file(&saved.join(INDEX))?.unwrap_or_default())?;
     let logged = |text: String| note(&output, &text).map(|()| text);
-    let obstacle = match manifest.fallback {
-        Some(Fallback::StartOver) => Some(Fallback::StartOver.report()),
-        Some(Fallback::FreshFiles) | None => match work.zip(baseline) {
-            Some((work, baseline)) => spare_servers(&saved, &manifest, work, baseline)?,
-            None => None,
-        },
+
+    let obstacle = match (manifest.fallback, work.zip(baseline)) {
+        (Some(Fallback::StartOver), _) => Some(
+            "started over instead of resuming, because the checkpoint lacks the files that aren't outputs".to_owned(),
+        ),
+        (_, Some((work, baseline))) => spare_servers(&saved, &manifest, work, baseline)?,
+        (_, None) => None,
     };
     if let Some(obstacle) = obstacle {
         folder::empty(&saved)?;
@@ -190,13 +225,14 @@ pub(crate) fn restore(
     let streams = manifest.streams.restore(&saved, &output)?;
     let mut notes = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
     restore_attributes(&shared.settings.folder, &manifest);
-    let mut state = Saved { listing: listing::contents(&saved), streams, ..Saved::default() };
-    state.scratch.findings = manifest.findings;
-    state.scratch.findings.was_refreshed |= manifest.fallback.is_some();
-    let summary = if state.scratch.findings.was_refreshed {
-        logged(Fallback::FreshFiles.report())?
-    } else {
-        "resumed from a checkpoint, with its working folder as it was at that checkpoint".to_owned()
+    let state = Saved { listing: watched(shared, work), streams, base: Arc::new(base), ..Saved::default() };
+    note(&output, "resuming from a checkpoint")?;
+    let lacks = manifest.lacks.or_else(|| manifest.fallback.map(|_| "all that aren't outputs".to_owned()));
+    let summary = match lacks {
+        Some(names) => logged(format!(
+            "resumed without some files ({names}): check that nothing is missing or was processed twice"
+        ))?,
+        None => "resumed from a checkpoint, with its working folder as it was at that checkpoint".to_owned(),
     };
     notes.insert(0, summary);
     if baseline.and_then(Baseline::servers).is_some() {
@@ -205,6 +241,12 @@ pub(crate) fn restore(
     let saved = work.filter(|work| work.changes() != Changes::default()).map(|_| state.listing.clone());
     shared.state.lock().saved = state;
     Ok(Resumed { notes, saved })
+}
+
+/// Reads and removes a file, if there is one.
+fn take_file(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    let Ok(bytes) = fs::read(path) else { return Ok(None) };
+    fs::remove_file(path).map(|()| Some(bytes))
 }
 
 /// Drops the logs of the setup's servers from a checkpoint. Returns why the task must start over if it would replace other files

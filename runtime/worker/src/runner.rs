@@ -20,12 +20,14 @@ use rear_proto::{
 use crate::{
     Settings, autosave,
     baseline::Baseline,
-    bash, checkpoints, clock,
+    bash,
+    checkpoints::last::{self, Last},
+    clock,
     command::{Invocation, Task},
     diagnosis,
     family::Family,
     folder::{self, Folder, Written},
-    messages::{Details, Outcome, Packed, heartbeat, new_id},
+    messages::{Details, Outcome, heartbeat, new_id},
     process::{Ended, Halt, NOT_FOUND, Process, note},
     refused_hosts,
     result::{self, cause_of},
@@ -117,7 +119,14 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
     loop {
         let mut state = shared.state.lock();
         if let Some(attempt) = state.next() {
-            let running = Running { attempt, run: new_id(), halt: None, is_saving: false, checkpoint: None };
+            let running = Running {
+                attempt,
+                run: new_id(),
+                halt: None,
+                is_saving: false,
+                wants_preview: false,
+                checkpoint: None,
+            };
             state.running = Some(running);
             state.is_idle = false;
             drop(state);
@@ -160,9 +169,10 @@ impl Runner<'_> {
         let written = if is_prepared { self.collect(&ended) } else { Written::default() };
         let is_wanted = shared.state.lock().attempt().is_some();
         let outcome = is_wanted.then(|| {
-            let details = self.details(&ended);
+            let last = if is_prepared { self.last_checkpoint(&ended, end.duration) } else { Last::default() };
+            let details = self.details(&ended, &last);
             let outcome = Outcome { run, end, started, value, archive: None, details };
-            result::pack(outcome, &written, &shared.settings.folder, self.brief.storage)
+            result::pack(outcome, &written, &shared.settings.folder, self.brief.storage, &last.offsets)
         });
         let outcome = outcome.transpose()?;
         Unfinished::forget(&shared.settings);
@@ -190,6 +200,7 @@ impl Runner<'_> {
         let is_alone = self.brief.count == 1;
         let Some(baseline) = &mut self.baseline else { return folder.collect(false, is_alone) };
         if !ended.has_survivors
+            && folder.is_reset(&self.shared.settings)
             && let Some(changes) = baseline.find_changes()
         {
             Arc::make_mut(folder).note_changes(changes);
@@ -201,10 +212,16 @@ impl Runner<'_> {
         written
     }
 
-    /// Packs the checkpoint of a task that was stopped.
-    fn last_checkpoint(&self, ended: &Ended) -> Option<(u64, Packed)> {
-        let last = checkpoints::last(self.shared, ended.cut.as_ref()?, self.folder.as_deref());
-        last.inspect_err(|error| checkpoints::warn_of(self.shared, error)).unwrap_or_default()
+    /// Packs what a task has left, if its program has started.
+    fn last_checkpoint(&self, ended: &Ended, duration: Span) -> Last {
+        if ended.family.is_none() {
+            return Last::default();
+        }
+        // Files that stay in the folder aren't lost yet, so the slot's last task saves those of all others.
+        let is_handed_on = |folder: &Folder| {
+            !folder.is_reset(&self.shared.settings) && ended.failure.is_none() && self.shared.state.lock().has_queue()
+        };
+        last::pack(self.shared, ended, self.folder.as_deref().filter(|folder| !is_handed_on(folder)), duration)
     }
 
     /// Creates the state in which a task starts, with the archive of its `own` files. Returns how the setup ended if it fails.
@@ -245,10 +262,10 @@ impl Runner<'_> {
     fn unpack(&mut self) -> io::Result<()> {
         let shared = self.shared;
         let settings = &self.shared.settings;
-        self.folder =
-            Folder::create(shared.path("work"), &settings.input, &self.brief.out, &settings.command)?.map(Arc::new);
+        let folder = Folder::create(shared.path("work"), &settings.input, &self.brief.out, &settings.command)?;
+        self.folder = folder.or_else(|| settings.image_folder.clone().map(Folder::of_image)).map(Arc::new);
         if !settings.shares_folder {
-            let working = self.folder.as_ref().map(|folder| &folder.path).or(settings.image_folder.as_ref());
+            let working = self.folder.iter().filter(|folder| folder.is_reset(settings)).map(|folder| &folder.path);
             let roots = settings.temporary.iter().chain(working).cloned().collect();
             let input = self.folder.as_deref().map(Folder::input).transpose()?.unwrap_or_default();
             self.baseline = Some(Baseline::new(roots, &input, shared.path("copies"), self.brief.storage)?);
@@ -273,7 +290,7 @@ impl Runner<'_> {
         };
         mark(true);
         let mut ended = self.start(invocation, false).inspect(|_| mark(false))?;
-        ended.notes.extend(resumed.into_notes(self.shared, ended.failure));
+        ended.notes.extend(resumed.into_notes(self.shared, self.folder.as_deref(), ended.failure));
         ended.notes.extend(self.baseline.iter().flat_map(|baseline| baseline.notes.clone()));
         Ok(ended)
     }
@@ -288,7 +305,7 @@ impl Runner<'_> {
             started: clock::time(),
             value: Task { number: attempt.task, values: self.values.of(attempt.task) }.value(),
             count: self.brief.count,
-            has_folder: self.folder.is_some(),
+            has_folder: self.folder.as_ref().is_some_and(|folder| !folder.is_of_image()),
             out: self.brief.out.clone(),
             storage: self.brief.storage,
             fingerprints: folder.map(|folder| folder.fingerprints(self.baseline.is_some())),
@@ -317,14 +334,11 @@ impl Runner<'_> {
             keeps_children: is_setup,
             owns_daemons: !shared.settings.shares_folder,
         };
-        self.record(self.folder.as_deref().filter(|_| !is_setup));
+        self.record(self.folder.as_deref().filter(|folder| !is_setup && !folder.is_of_image()));
         process.run()
     }
 
-    /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
-    fn details(&self, ended: &Ended) -> Details {
-        let is_fetched = ended.failure != Some(Cause::DiskLimit);
-        let checkpoint = is_fetched.then(|| self.last_checkpoint(ended)).flatten();
+    fn details(&self, ended: &Ended, last: &Last) -> Details {
         // A task that has succeeded no longer needs its checkpoint.
         let warning = self.shared.state.lock().saved.warning.clone().filter(|_| ended.failure.is_some());
         let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE).map(|entrypoint| {
@@ -337,9 +351,14 @@ impl Runner<'_> {
             is_interrupted: ended.failure == Some(Cause::Lost),
             is_shortage: ended.is_shortage,
             is_incomplete: false,
-            checkpoint,
+            checkpoint: last.checkpoint,
             peak_memory: ended.peak_memory,
-            notes: skipped.into_iter().chain(ended.notes.iter().cloned()).chain(warning).chain(refused).collect(),
+            notes: skipped
+                .into_iter()
+                .chain(ended.notes.iter().chain(&last.notes).cloned())
+                .chain(warning)
+                .chain(refused)
+                .collect(),
             ..Details::of_slot()
         }
     }

@@ -88,5 +88,5 @@ pub(crate) fn run(settings: &Settings, memory_limit: Option<u64>) -> io::Result<
     let end = TaskEnd { attempt, failure: Some(Cause::OutOfMemory), duration: clock::time().since(started) };
     let details = Details { peak_memory: memory_limit, ..Details::of_slot() };
     let outcome = Outcome { run, end, started, value, archive: None, details };
-    journal.add(&result::pack(outcome, &written, &settings.folder, storage)?)
+    journal.add(&result::pack(outcome, &written, &settings.folder, storage, &Default::default())?)
 }

@@ -70,6 +70,11 @@ pub(crate) fn serve(shared: &Shared, mut stream: Socket) -> io::Result<()> {
             shared.change(|state| state.transfers -= 1);
             sent
         }
+        Call::Preview { task } => {
+            let mut state = shared.state.lock();
+            state.running.iter_mut().for_each(|running| running.wants_preview |= running.attempt.task == task);
+            Ok(())
+        }
         Call::Supply => ask_for_supplies(shared, &mut stream),
         Call::Hold { grace } => hold(shared, &mut stream, grace),
         Call::Output { task, run, from } => output(shared, &mut stream, task, run, from),
@@ -204,6 +209,7 @@ fn receive(shared: &Shared, stream: &Socket, connection: u64) -> io::Result<()> 
         match order {
             Order::Plan(plan) => shared.change(|state| state.follow(plan)),
             Order::Remove(ids) => shared.remove(&ids)?,
+            Order::Reject(id) => shared.change(|state| state.reject(id)),
             Order::Alive => {}
         }
     }

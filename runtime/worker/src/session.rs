@@ -9,6 +9,7 @@
 //! | `frames.rs` | the messages between the command line and `serve` |
 //! | `server.rs` | `serve` |
 //! | `output.rs`, `screen.rs` | where the output goes; the state in which it leaves a terminal |
+//! | `strays.rs` | the user's files outside the working folder |
 //! | `activity.rs` | whether anything is still going on in the container |
 
 mod activity;
@@ -16,6 +17,7 @@ pub mod frames;
 mod output;
 mod screen;
 mod server;
+mod strays;
 
 use std::{
     io::{self, Read, Write},
@@ -62,7 +64,9 @@ pub(crate) fn run(arguments: &[String]) -> io::Result<u8> {
             let idle = numbers.next().unwrap_or_default().parse().map_err(io::Error::other)?;
             server::serve(Duration::from_secs(idle), numbers.flat_map(str::parse).collect(), program)
         }
-        [part, names] if part == "ask" => take_terminal().and_then(|()| ask(names)).map(|agrees| u8::from(!agrees)),
+        [part, question] if part == "ask" => {
+            take_terminal().and_then(|()| ask(question)).map(|agrees| u8::from(!agrees))
+        }
         [part] if part == "attach" => attach().map(|()| 0),
         [part, command @ ..] if part == "later" => {
             drop(connect());
@@ -102,9 +106,8 @@ fn forward(mut from: impl Read, mut to: impl Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Asks the user whether her shell should end, although programs still run in it.
-fn ask(names: &str) -> io::Result<bool> {
-    write!(io::stderr(), "tombolo: programs are still running: {names}\nStop them, and end the shell? [y/N] ")?;
+fn ask(question: &str) -> io::Result<bool> {
+    write!(io::stderr(), "{question} [y/N] ")?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
     Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))

@@ -12,9 +12,11 @@ use std::{
 use kernel::Span;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rear_proto::tasks::{Attempt, Brief, Plan, Progress, RESULTS_FOLDER, STOP_GRACE, Share};
+use tree::Index;
 
 use crate::{
     Settings, clock,
+    delta::{Delta, Digests},
     folder::Folder,
     journal::Journal,
     listing::Listing,
@@ -22,7 +24,6 @@ use crate::{
     parcel::Parcel,
     pause::Pause,
     process::Halt,
-    scratch::Scratch,
     streams::Streams,
     supplies::{Archive, Supplies},
 };
@@ -44,14 +45,23 @@ pub(crate) struct Shared {
 /// What the checkpoints of the running task have shown.
 #[derive(Default, Clone)]
 pub(crate) struct Saved {
-    /// The checkpoint folder at the latest one.
+    /// The watched files at the latest one.
     pub(crate) listing: Listing,
     /// The paths that were open for writing then, such as logs.
     pub(crate) open: BTreeSet<PathBuf>,
-    pub(crate) scratch: Scratch,
+    /// The latest one that the borrower has confirmed, and the one that it is fetching.
+    pub(crate) base: Arc<Index>,
+    pub(crate) offered: Arc<Index>,
+    pub(crate) digests: Arc<Digests>,
     pub(crate) streams: Streams,
     /// What is wrong with the latest one, for the task's result.
     pub(crate) warning: Option<String>,
+}
+
+/// A checkpoint for the borrower to fetch.
+pub(crate) struct Offer {
+    pub(crate) file: File,
+    pub(crate) delta: Delta,
 }
 
 /// The task that runs.
@@ -63,6 +73,8 @@ pub(crate) struct Running {
     pub(crate) halt: Option<Halt>,
     /// Whether the checkpoint folder belongs to its program: it is neither being restored nor being packed.
     pub(crate) is_saving: bool,
+    /// Whether the borrower has asked for its outputs.
+    pub(crate) wants_preview: bool,
     /// Its checkpoint, until the borrower has it.
     pub(crate) checkpoint: Option<(u64, Packed)>,
 }
@@ -220,13 +232,38 @@ impl State {
     }
 
     /// Offers a checkpoint to the borrower. Returns `false` if its run has ended meanwhile.
-    pub(crate) fn offer(&mut self, run: u64, file: File, archive: Packed) -> bool {
+    pub(crate) fn offer(&mut self, run: u64, Offer { file, delta }: Offer) -> bool {
         let Some(running) = self.running.as_mut().filter(|running| running.run == run && running.is_saving) else {
             return false;
         };
-        running.checkpoint = Some((new_id(), archive));
+        running.checkpoint = Some((new_id(), delta.packed));
         self.checkpoint = Some(Arc::new(file));
+        self.saved.offered = Arc::new(delta.index);
+        self.saved.digests = Arc::new(delta.digests);
         true
+    }
+
+    /// Withdraws a checkpoint that the borrower hasn't stored.
+    pub(crate) fn reject(&mut self, id: u64) {
+        let rejected = self.running.as_mut().and_then(|running| running.checkpoint.take_if(|offered| offered.0 == id));
+        if rejected.is_none() {
+            return;
+        }
+        self.checkpoint = None;
+        // If the borrower has lost the base, the same files are worth another attempt.
+        if self.saved.base.entry_count() > 0 {
+            self.saved.base = Arc::default();
+            self.saved.listing.clear();
+        }
+    }
+
+    pub(crate) fn resumes(&self) -> bool {
+        self.brief.as_ref().is_some_and(|brief| brief.resumes)
+    }
+
+    /// Returns whether another task is due after the running one.
+    pub(crate) fn has_queue(&self) -> bool {
+        self.queue.iter().any(|attempt| !self.done.contains(attempt))
     }
 
     /// Ends the running task, with its result if anybody wants that.
@@ -300,6 +337,7 @@ impl State {
         }
         if self.running.as_mut().and_then(|running| running.checkpoint.take_if(|(id, _)| ids.contains(id))).is_some() {
             self.checkpoint = None;
+            self.saved.base = std::mem::take(&mut self.saved.offered);
         }
         self.journal.shorten(&self.results, has_interruption)
     }

@@ -8,10 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{archive::STREAMS, folder, parcel::Item, process, result};
-
-/// The folder of a checkpoint with both streams.
-const FOLDER: &str = ".task-streams";
+use crate::{archive::STREAMS, delta::STREAMS as FOLDER, folder, parcel::Item, process, result};
 
 /// Where a task's own output begins. The default stands for a checkpoint of an earlier version, which has none of it.
 #[derive(Default, Clone, Copy, Serialize, Deserialize)]

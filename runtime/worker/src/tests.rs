@@ -6,6 +6,7 @@ mod holds;
 mod independence;
 mod results;
 mod resuming;
+mod saving;
 mod shells;
 
 use std::{
@@ -27,12 +28,15 @@ use super::*;
 use crate::messages::{Assignment, Call, Hello, Opening, Order, Outcome, Report, VERSION, read, write};
 
 const KEY: Key = Key([7; 16]);
+const RESUMING: &str = "tombolo: resuming from a checkpoint\n";
 
 struct Worker {
     folder: TempDir,
     script: String,
     address: SocketAddr,
     shared: Arc<Shared>,
+    /// The checkpoints that a borrower would have stored.
+    stored: parking_lot::Mutex<Vec<tree::Stored>>,
     thread: JoinHandle<io::Result<()>>,
 }
 
@@ -65,6 +69,7 @@ impl Worker {
             script,
             address,
             shared: Arc::clone(&shared),
+            stored: vec![tree::Stored::default()].into(),
             thread: thread::spawn(move || work(&shared, listener.into())),
         }
     }
@@ -79,6 +84,25 @@ impl Worker {
         let mut bytes = Vec::new();
         self.call(KEY, Call::Fetch { id, from, until: None }).read_to_end(&mut bytes).unwrap();
         bytes
+    }
+
+    /// Fetches a checkpoint, and returns it as a borrower would send it back.
+    fn checkpoint(&self, id: u64) -> Vec<u8> {
+        self.summarised_checkpoint(id).1
+    }
+
+    fn summarised_checkpoint(&self, id: u64) -> (delta::Summary, Vec<u8>) {
+        let pack = self.folder.path().join(format!("{id}.pack"));
+        fs::write(&pack, self.fetch(id, 0)).unwrap();
+        let (header, changes) = delta::read(&fs::File::open(&pack).unwrap()).unwrap().unwrap();
+        let mut stored = self.stored.lock();
+        let base = stored.iter().find(|version| version.index.digest() == header.base).unwrap();
+        let version = base.changed(changes, &pack).unwrap();
+        let mut archive = Vec::new();
+        version.write_tar(&mut archive).unwrap();
+        ::archive::write_end(&mut archive).unwrap();
+        stored.push(version);
+        (header.summary, archive)
     }
 
     /// Waits until a task has printed something.
@@ -105,6 +129,7 @@ fn brief(out: &[&str]) -> Brief {
         out,
         setup: None,
         time: None,
+        resumes: false,
         storage: 1 << 30,
         lease: Span::secs(60),
         return_address: None,
@@ -240,7 +265,7 @@ fn task_starts_elsewhere_from_its_checkpoint_and_its_earlier_outputs() {
     borrower.plan(&[4], Share::default());
     let id =
         borrower.report(|report| if let Report::Checkpoint { task: 4, id, .. } = report { Some(id) } else { None });
-    let bytes = first.fetch(id, 0);
+    let bytes = first.checkpoint(id);
     borrower.plan(&[], Share::default());
     borrower.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
 
@@ -249,7 +274,7 @@ fn task_starts_elsewhere_from_its_checkpoint_and_its_earlier_outputs() {
     stream.write_all(&bytes).unwrap();
     assert!(read::<bool>(&mut stream).unwrap());
     borrower.plan(&[4], Share::default());
-    assert_eq!(borrower.result().1, files(&[("stdout", "half\n"), ("files/out/a/best", "1\n")]));
+    assert_eq!(borrower.result().1, files(&[("stdout", "half\n"), ("stderr", RESUMING), ("files/out/a/best", "1\n")]));
 }
 
 #[test]

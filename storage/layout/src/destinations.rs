@@ -103,6 +103,29 @@ impl Destinations {
         named.filter(|path| Path::new(path).file_name().is_some()).map(|path| self.base.join(path)).collect()
     }
 
+    /// Returns the files and folders at and below which a task's outputs go.
+    pub fn places(&self, task: Option<u32>) -> BTreeSet<PathBuf> {
+        let place = |out: &Out| match task.and_then(|task| self.own(out, task, false)) {
+            Some(own) => self.folder_of(out).join(own),
+            None if self.is_sweep || out.shared.is_some() => self.folder_of(out),
+            None if out.path == "." || is_pattern(out) => self.base.clone(),
+            None => self.base.join(&out.path),
+        };
+        self.outs().map(place).collect()
+    }
+
+    /// Returns the place of a file that isn't among the outputs, as if they included all of the working folder.
+    pub fn of_scratch(&self, task: u32, has_failed: bool, path: &Path) -> Option<Place> {
+        let name = archive::inside(path).filter(|name| !name.is_empty())?;
+        let (folder, inner, scope) = match self.main() {
+            Some(main) => {
+                (main, Path::new(if has_failed { FAILED } else { "" }).join(task.to_string()), Scope::Results)
+            }
+            None => (self.base.clone(), PathBuf::new(), Scope::Project),
+        };
+        Some(Place { folder, in_project: PathBuf::new(), inner, name, scope })
+    }
+
     /// Returns the place of `stdout` or `stderr`, if these become files.
     pub fn of_output(&self, task: u32, has_failed: bool, name: &Path) -> Option<Place> {
         let out = self.outs().next()?;

@@ -32,16 +32,17 @@ pub use self::{
     table::{HEADER, Table},
 };
 
-/// The file with the id of the job, and the number of its numbered folders.
+/// The file with the id of the job, the number of its numbered folders, and the digests of the table and the record as they were written.
 pub const OWNER: &str = ".tombolo-job";
 /// The most bytes of all names in an archive, which stay in memory until its end. Each counts as at least `MIN_NAME`.
 pub const MAX_NAMES: usize = 1 << 30;
 /// The memory that even a short name takes.
 pub const MIN_NAME: usize = 256;
 
-/// Returns the contents of [`OWNER`].
-pub fn owner_text(job: IntentId, count: u32) -> String {
-    format!("{job} {count}\n")
+/// Returns the contents of [`OWNER`], in a folder where the table and the record have these `texts`.
+pub fn owner_text(job: IntentId, count: u32, texts: &[&str]) -> String {
+    let digests = texts.iter().map(|text| format!("{}\n", Digest::of(text.as_bytes())));
+    format!("{job} {count}\n{}", String::from_iter(digests))
 }
 
 /// Computes the digest of what is read, until the user interrupts it.

@@ -88,6 +88,7 @@ pub fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[String]) -> 
             // Without any field of `tasks`, the workload would be no job.
             "retries": workload.retries.unwrap_or(0),
             "maxFailures": tasks.max_failures,
+            "resume": worker.resume,
             "sharedFolder": worker.shared_folder,
             "scatter": worker.scatter,
         },

@@ -28,11 +28,6 @@ impl Table {
         self.interruptions.entry(result.task).or_default().insert(result.run);
     }
 
-    /// Returns whether an earlier run of the task was interrupted.
-    pub fn was_repeated(&self, result: &TaskResult) -> bool {
-        self.interruptions.get(&result.task).is_some_and(|runs| runs.iter().any(|run| *run != result.run))
-    }
-
     pub fn add(&mut self, result: &TaskResult, provider: &str) {
         let interruptions = self.interruptions.get(&result.task).map_or(0, BTreeSet::len);
         self.lines.insert(result.task, (line(result, provider, interruptions), result.input));

@@ -49,6 +49,8 @@ const OWN_INTENT: &str = "
     GET    /v1/intents/{id}/tasks /v1/intents/{id}/tasks/{task} /v1/intents/{id}/connect
     GET    /v1/intents/{id}/scattered /v1/intents/{id}/stored /v1/intents/{id}/checkpoints/{task}
     GET    /v1/intents/{id}/record /v1/intents/{id}/shell /v1/intents/{id}/output/raw
+    GET    /v1/intents/{id}/results/{digest}/files /v1/intents/{id}/unfetched
+    GET    /v1/intents/{id}/previews/{task} /v1/intents/{id}/previews/{task}/content
     PUT    /v1/intents/{id} /v1/intents/{id}/record
     POST   /v1/intents/{id}/restore /v1/intents/{id}/files /v1/intents/{id}/restart /v1/intents/{id}/scale
     POST   /v1/intents/{id}/stop /v1/intents/{id}/retry /v1/intents/{id}/fetched

@@ -1,10 +1,12 @@
 //! Jobs with tasks: their input, their results, the output of a running task, and commands for them.
 
+pub(crate) mod archives;
+pub(crate) mod checkpoints;
 pub(crate) mod records;
 pub(crate) mod task_values;
 pub(crate) mod tasks;
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use agent::Command;
 use axum::{
@@ -13,12 +15,12 @@ use axum::{
 };
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use daemon_http::{
-    body::{Json, Path, Raw, UrlQuery, parsed},
+    body::{Json, Path, Raw, UrlQuery},
     problem::Problem,
 };
-use daemon_jobs::{Jobs, LiveOutput};
+use daemon_jobs::{Jobs, LiveOutput, Stage};
 use daemon_library::PublishedFile;
-use kernel::{Digest, IntentId, Time};
+use kernel::{Digest, IntentId};
 use orchestrator::{
     messages::{ExecutorReport, Repair, UserCommand},
     view::TasksView,
@@ -33,8 +35,8 @@ use crate::{
     answer::{Answer, MAX_WAIT},
     operation::{Input, Operation},
     schema::{
-        Checkpoint, FetchedBody, InputBody, JobInput, LibraryFile, Results, RetryBody, ScatteredInput, ShellOptions,
-        StoredResults, Submitted, TaskOutput, TaskResult,
+        FetchedBody, InputBody, JobInput, LibraryFile, Results, RetryBody, ScatteredInput, ShellOptions, Submitted,
+        TaskOutput, TaskResult,
     },
     tables::resolve,
 };
@@ -103,7 +105,7 @@ impl Input<RetryBody> for Changes {
 pub(crate) async fn retry(
     state: State,
     Path(id): Path<String>,
-    Changes(RetryBody { input, commit, memory, time, storage, from_start, logins, shares_logins }): Changes,
+    Changes(RetryBody { input, commit, memory, time, storage, from_start, resume, logins, shares_logins }): Changes,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &id).await?;
     if let Ok(jobs) = jobs(&state) {
@@ -113,11 +115,22 @@ pub(crate) async fn retry(
         return Err(Refusal::new(Code::Closed, "a running job can't start over: run 'tombolo job stop' first").into());
     }
     let input = retry_input(&state, id, input).await?;
-    let repair = Repair { input, commit, memory, time, storage, logins: logins.map(|bundle| (bundle, shares_logins)) };
+    let repair = Repair {
+        input,
+        commit,
+        memory,
+        time,
+        storage,
+        resumes: resume,
+        logins: logins.map(|bundle| (bundle, shares_logins)),
+    };
     state.0.agent.command(Command::Control(id, UserCommand::RetryTasks(repair).into())).await?;
     // A refused retry must keep them. No slot reads them before its container has started.
     if from_start {
-        let removed = jobs(&state)?.checkpoints(id).values().try_for_each(std::fs::remove_file);
+        let jobs = jobs(&state)?;
+        let mut unfinished = jobs.describe_checkpoints(id).await;
+        unfinished.retain(|_, checkpoint| checkpoint.summary.stage != Stage::Succeeded);
+        let removed = unfinished.keys().try_for_each(|task| jobs.checkpoints(id, *task).remove());
         removed.map_err(|error| Refusal::new(Code::Storage, format!("cannot delete the checkpoints: {error}")))?;
     }
     Ok(axum::Json(Submitted { id }))
@@ -144,30 +157,6 @@ async fn check(jobs: &Jobs, id: IntentId, suspect: Option<Digest>) -> Result<Opt
     checked.map_err(|error| Refusal::new(Code::Storage, format!("cannot check the results: {error}")))
 }
 
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct StoredQuery {
-    /// The digest of an archive to read in full, even if its file seems unchanged.
-    verify: Option<Digest>,
-}
-
-pub(crate) async fn stored(
-    state: State,
-    Path(id): Path<String>,
-    UrlQuery(StoredQuery { verify }): UrlQuery<StoredQuery>,
-) -> Answer<StoredResults> {
-    let id = resolve::intent(&state, &id).await?;
-    let jobs = jobs(&state)?;
-    tasks(&state, id).await?;
-    let missing = check(jobs, id, verify).await?;
-    let checkpoints = jobs.checkpoints(id).into_iter().filter_map(|(task, path)| {
-        let file = path.metadata().ok()?;
-        let millis = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_millis();
-        Some(Checkpoint { task, size: file.len(), saved_at: Time(millis.try_into().ok()?) })
-    });
-    Ok(axum::Json(StoredResults { missing, checkpoints: checkpoints.collect() }))
-}
-
 /// Only answers for a shell, in which the caller could see the same.
 pub(crate) async fn shell_options(state: State, Path(name): Path<String>) -> Answer<ShellOptions> {
     let id = resolve::intent(&state, &name).await?;
@@ -187,18 +176,6 @@ pub(crate) async fn scattered(state: State, Path(id): Path<String>) -> Answer<Sc
     Ok(axum::Json(ScatteredInput { paths: paths.iter().map(|path| path.display().to_string()).collect() }))
 }
 
-pub(crate) async fn checkpoint(state: State, Path((id, task)): Path<(String, String)>) -> Result<Body, Problem> {
-    let id = resolve::intent(&state, &id).await?;
-    let task = parsed::<u32>(&task)?;
-    let absent = || Problem::not_found(format!("task {task} of workload {id} has no checkpoint"));
-    let path = jobs(&state)?.checkpoints(id).remove(&task).ok_or_else(absent)?;
-    tokio::fs::File::open(path).await.map(contents).map_err(|_| absent())
-}
-
-fn contents(file: tokio::fs::File) -> Body {
-    Body::from_stream(tokio_util::io::ReaderStream::with_capacity(file, 256 << 10))
-}
-
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct ResultsQuery {
@@ -210,12 +187,15 @@ pub(crate) struct ResultsQuery {
     /// How long to wait for a result or another change of the job, in milliseconds; at most 30,000.
     #[serde(default)]
     wait_ms: u64,
+    /// The number of results at the start of the response whose archives need no `data`.
+    #[serde(default)]
+    known: usize,
 }
 
 pub(crate) async fn results(
     state: State,
     Path(id): Path<String>,
-    UrlQuery(ResultsQuery { after, task, wait_ms }): UrlQuery<ResultsQuery>,
+    UrlQuery(ResultsQuery { after, task, wait_ms, known }): UrlQuery<ResultsQuery>,
 ) -> Answer<Results> {
     let id = resolve::intent(&state, &id).await?;
     let jobs = jobs(&state)?;
@@ -234,7 +214,8 @@ pub(crate) async fn results(
             _ = state.0.seen.wait(&id, version, MAX_WAIT) => jobs.results(id, after, task, Duration::ZERO).await,
         }
     };
-    let page = page.map_err(|error| Refusal::new(Code::Storage, format!("cannot read the results: {error}")))?;
+    let mut page = page.map_err(|error| Refusal::new(Code::Storage, format!("cannot read the results: {error}")))?;
+    page.entries.iter_mut().take(known).for_each(|entry| entry.inline.clear());
     let results = page.entries.into_iter().map(TaskResult::from).collect();
     Ok(axum::Json(Results { results, next: page.next, more: page.has_more, ended: has_ended && !page.has_more }))
 }
@@ -242,42 +223,19 @@ pub(crate) async fn results(
 pub(crate) async fn fetched(
     state: State,
     Path(name): Path<String>,
-    Json(FetchedBody { after }): Json<FetchedBody>,
+    Json(FetchedBody { after, checkpoints }): Json<FetchedBody>,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &name).await?;
-    let query = ResultsQuery { after, task: None, wait_ms: 0 };
+    let query = ResultsQuery { after, task: None, wait_ms: 0, known: 0 };
     let axum::Json(rest) = results(state.clone(), Path(id.to_string()), UrlQuery(query)).await?;
-    if rest.ended && rest.results.is_empty() && jobs(&state)?.checkpoints(id).is_empty() {
+    let kept = jobs(&state)?.describe_checkpoints(id).await;
+    let has_all_files = checkpoints || kept.values().all(|checkpoint| checkpoint.summary.unique.files == 0);
+    if rest.ended && rest.results.is_empty() && has_all_files {
         // Once the job has expired, nothing else knows what made its results.
         jobs(&state)?.store_record(id, None).await.map_err(records::inaccessible)?;
         state.0.agent.command(Command::Control(id, UserCommand::NoteFetched.into())).await?;
     }
     Ok(axum::Json(Submitted { id }))
-}
-
-#[derive(Deserialize, JsonSchema)]
-pub(crate) struct ArchiveQuery {
-    /// The bytes of the task's standard output that the caller has already.
-    #[serde(default)]
-    stdout: u64,
-    /// The same for its standard error.
-    #[serde(default)]
-    stderr: u64,
-}
-
-pub(crate) async fn archive(
-    state: State,
-    Path((id, digest)): Path<(String, String)>,
-    UrlQuery(ArchiveQuery { stdout, stderr }): UrlQuery<ArchiveQuery>,
-) -> Result<Body, Problem> {
-    let id = resolve::intent(&state, &id).await?;
-    let digest = parsed::<Digest>(&digest)?;
-    let file = tokio::fs::File::open(jobs(&state)?.archive(id, digest)).await;
-    let file = file.map_err(|_| Problem::not_found(format!("workload {id} has no result {digest}")))?;
-    if stdout == 0 && stderr == 0 {
-        return Ok(contents(file));
-    }
-    Ok(Body::from_stream(Jobs::rest_of(file.into_std().await, digest, [stdout, stderr])))
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -42,6 +42,12 @@ impl Replaced {
             || path.ancestors().any(|above| self.trees.contains(above) || self.is_task_folder(above))
     }
 
+    /// Returns whether any file at, above or below a path has been written or deleted.
+    pub(crate) fn touches(&self, path: &Path) -> bool {
+        let below = self.trees.range(path.to_owned()..).next();
+        below.is_some_and(|below| below.starts_with(path)) || path.ancestors().any(|above| self.trees.contains(above))
+    }
+
     fn is_task_folder(&self, path: &Path) -> bool {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_number = name.parse::<u32>().is_ok_and(|task| task.to_string() == name);

@@ -53,7 +53,7 @@ async fn fetch(streams: [&[u8]; 2], live: [&[u8]; 2], earlier: &[u8]) -> usize {
         worker.live.keep(folder.path().to_owned(), [from; 2], output).await.unwrap();
     }
     let archive = Packed { size: bytes.len() as u64, digest: Digest::of(&bytes) };
-    assert!(worker.fetch(RUN, archive, &part, &whole).await.unwrap());
+    assert!(worker.fetch(RUN, archive, &part, &whole, None).await.unwrap());
     assert!(fs::read(whole).unwrap() == bytes);
     sent.load(Ordering::Relaxed)
 }
@@ -89,6 +89,6 @@ async fn a_result_with_other_bytes_is_not_kept() {
     let [part, whole] = ["part", "whole"].map(|name| folder.path().join(name));
     fs::write(&part, b"start").unwrap();
     let archive = Packed { size: LENGTH as u64, digest: Digest::of(&text(0)) };
-    assert!(!worker(text(1), Arc::default()).fetch(RUN, archive, &part, &whole).await.unwrap());
+    assert!(!worker(text(1), Arc::default()).fetch(RUN, archive, &part, &whole, None).await.unwrap());
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
 }

@@ -4,9 +4,8 @@
 //! them without touching anything that the user has added or edited. A file system with coarse times loses the mark.
 
 use std::{
-    collections::BTreeSet,
     fs::{self, File, Metadata},
-    io::{self, Read as _},
+    io::{self, Read as _, Seek as _, SeekFrom},
     os::unix::{
         ffi::OsStrExt as _,
         fs::{FileExt as _, MetadataExt as _},
@@ -15,19 +14,17 @@ use std::{
 };
 
 use ignore::WalkBuilder;
-use kernel::{Digest, IntentId, Time};
+use kernel::{Digest, IntentId};
 use layout::EARLIER;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
-use system::files::Stamp;
+
+use super::history::History;
 
 pub(crate) struct Rules {
     pub(crate) id: IntentId,
-    /// Files that have changed since then are the user's, or those of this workload.
-    pub(crate) began: Time,
+    pub(crate) history: History,
     /// Whether files go back to where they were sent from, so that any other version than the sent one is an edit.
     pub(crate) is_source: bool,
-    /// The unedited files with several names, without their `ctime`: moving one name changes that for the others.
-    unedited: BTreeSet<Stamp>,
 }
 
 /// What happens to the user's file.
@@ -47,24 +44,9 @@ pub(super) enum Verdict {
 }
 
 impl Rules {
-    pub(super) const fn new(id: IntentId, began: Time) -> Self {
-        Self { id, began, is_source: false, unedited: BTreeSet::new() }
-    }
-
-    /// Notes the state of a file before one of its names is moved or replaced.
-    pub(super) fn note(&mut self, file: &Metadata) {
-        if file.is_file() && file.nlink() > 1 && !has_changed_since(file, self.began) {
-            self.unedited.insert(Stamp { changed: (0, 0), ..Stamp::of(file) });
-        }
-    }
-
-    fn is_edited(&self, file: &Metadata) -> bool {
-        has_changed_since(file, self.began) && !self.unedited.contains(&Stamp { changed: (0, 0), ..Stamp::of(file) })
-    }
-
     /// Judges the file at `path`. The new version `from` replaces the one that was `sent`.
     pub(super) fn judge(
-        &mut self,
+        &self,
         from: &Path,
         path: &Path,
         sent: Option<Digest>,
@@ -74,22 +56,23 @@ impl Rules {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Verdict::Absent),
             old => old?,
         };
-        self.note(&old);
         let new = from.symlink_metadata()?;
         if old.is_dir() && new.is_dir() {
             return Ok(Verdict::Merge);
         }
         if old.is_dir() {
             let mut all = WalkBuilder::new(path).standard_filters(false).build();
-            let is_old =
-                all.all(|entry| entry.and_then(|entry| entry.metadata()).is_ok_and(|file| !self.is_edited(&file)));
+            let is_old = |entry: &ignore::DirEntry| {
+                entry.metadata().is_ok_and(|file| !self.history.is_recent(entry.path(), &file))
+            };
+            let is_old = all.all(|entry| entry.as_ref().is_ok_and(is_old));
             return Ok(if is_old { Verdict::Move } else { Verdict::Stay });
         }
         if self::is_provisional(path, self.id) {
             return Ok(Verdict::Overwrite);
         }
 
-        let is_edited = self.is_edited(&old) || self.is_source && sent.is_some();
+        let is_edited = self.history.is_recent(path, &old) || self.is_source && sent.is_some();
         // A provisional file is overwritten later, so it can't stand for one of the user's.
         let may_absorb = !is_edited && !is_provisional;
         let is_alike = old.file_type() == new.file_type();
@@ -112,7 +95,7 @@ impl Rules {
     /// Corrects the verdict on a database of the user for its `journals` in `folder`, which hold some of its data.
     pub(super) fn with_journals(&self, verdict: Verdict, folder: &Path, journals: &[PathBuf]) -> Verdict {
         let own = journals.iter().map(|name| folder.join(name)).filter(|path| !is_provisional(path, self.id));
-        let are_edited = own.flat_map(fs::symlink_metadata).map(|file| has_changed_since(&file, self.began));
+        let are_edited = own.flat_map(|path| path.symlink_metadata().map(|file| self.history.is_recent(&path, &file)));
         match (verdict, are_edited.max()) {
             (Verdict::Overwrite | Verdict::Move, Some(true)) => Verdict::Stay,
             (Verdict::Overwrite, Some(false)) => Verdict::Move,
@@ -185,9 +168,32 @@ pub(super) fn set_time(path: &Path, tv_sec: i64, tv_nsec: i64) -> io::Result<()>
     Ok(utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
-/// Returns whether a file was written here since a time. Its modification time may be that of another machine.
-pub(crate) fn has_changed_since(file: &Metadata, time: Time) -> bool {
-    i128::from(file.ctime()) * 1000 + i128::from(file.ctime_nsec() / 1_000_000) >= i128::from(time.0)
+/// Returns whether the file `from` only adds to a provisional one.
+pub(super) fn continues_provisional(from: &Path, path: &Path, job: IntentId) -> bool {
+    let (Ok(new), Ok(old)) = (from.symlink_metadata(), path.symlink_metadata()) else { return false };
+    let are_plain = [&new, &old].iter().all(|file| file.is_file() && file.nlink() == 1 && file.mode() & 0o200 != 0);
+    are_plain
+        && old.len() <= new.len()
+        && is_provisional(path, job)
+        && digest_of(from, old.len()) == digest_of(path, u64::MAX)
+}
+
+/// Completes a file in place, because programs such as TensorBoard and `tail -f` keep it open.
+pub(super) fn append(from: &Path, path: &Path) -> io::Result<()> {
+    let mut old = File::options().append(true).open(path)?;
+    let mut new = File::open(from)?;
+    new.seek(SeekFrom::Start(old.metadata()?.len()))?;
+    io::copy(&mut new, &mut old)?;
+    let new = new.metadata()?;
+    // Users may choose a disk that has no permissions.
+    let _ = old.set_permissions(new.permissions());
+    set_time(path, new.mtime(), new.mtime_nsec())
+}
+
+/// Removes a folder and those above it as long as they are empty, but not `top`.
+pub(crate) fn remove_empty_folders(folder: &Path, top: &Path) {
+    let mut below_top = folder.ancestors().take_while(|above| !top.starts_with(above));
+    let _ = below_top.try_for_each(fs::remove_dir);
 }
 
 /// Marks a file as written by an unsuccessful run of a job.

@@ -165,3 +165,13 @@ pub(super) fn outs(tasks: &Tasks) -> Vec<Out> {
     let files = tasks.out_files.iter().map(|name| Out::file(name));
     tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect()
 }
+
+/// Returns the paths and patterns in the current folder that a job reads for its values and its `mounted` folders.
+pub(crate) fn read_early(each: &[String], mounted: &[&Path]) -> Vec<String> {
+    let pattern =
+        |text: &'_ str| text.split_once('=').map(|(_, rest)| rest.to_owned()).filter(|rest| worker::is_pattern(rest));
+    let each = each.iter().map(|text| pattern(text).unwrap_or_else(|| text.clone()));
+    let paths = each.chain(mounted.iter().map(|path| path.display().to_string()));
+    let inside = paths.filter_map(|path| archive::inside(super::record::portable(path.as_ref()).as_ref()));
+    inside.map(|path| path.display().to_string()).collect()
+}

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use kernel::IntentId;
+use kernel::{Digest, IntentId};
 use layout::{FAILED, OWNER, RECORD, TABLE, owner_text};
 
 use crate::delivery::versions::{move_to_earlier, numbers};
@@ -15,7 +15,7 @@ pub(super) const RERUNS: &str = "reruns";
 
 fn owner(folder: &Path) -> Option<(IntentId, u32)> {
     let text = fs::read_to_string(folder.join(OWNER)).ok()?;
-    let (id, count) = text.trim().split_once(' ')?;
+    let (id, count) = text.lines().next()?.split_once(' ')?;
     id.parse().ok().zip(count.parse().ok())
 }
 
@@ -43,9 +43,24 @@ pub(super) fn claim(folder: &Path, job: IntentId, count: u32, listed: Option<u32
     let aside = last.map_or(Ok(None), |last| move_aside(folder, last))?;
     fs::create_dir_all(folder)?;
     // This comes last, so the next command completes an interrupted move.
+    write_owner(folder, &owner_text(job, count, &[])).map(|()| aside)
+}
+
+/// Returns whether the table or the record in a folder is as it was written.
+pub(super) fn is_unedited(folder: &Path, text: &[u8]) -> bool {
+    let digest = Digest::of(text).to_string();
+    fs::read_to_string(folder.join(OWNER)).is_ok_and(|owner| owner.lines().any(|line| line == digest))
+}
+
+/// Notes the `texts` of the table and the record in a folder that a job has claimed.
+pub(super) fn note_texts(folder: &Path, texts: &[&str]) -> io::Result<()> {
+    owner(folder).map_or(Ok(()), |(job, count)| write_owner(folder, &owner_text(job, count, texts)))
+}
+
+fn write_owner(folder: &Path, text: &str) -> io::Result<()> {
     let new = folder.join(OWNER).with_extension("new");
-    fs::write(&new, owner_text(job, count))?;
-    fs::rename(new, folder.join(OWNER)).map(|()| aside)
+    fs::write(&new, text)?;
+    fs::rename(new, folder.join(OWNER))
 }
 
 fn move_aside(folder: &Path, count: u32) -> io::Result<Option<PathBuf>> {

@@ -1,6 +1,8 @@
 //! Follows a job: reads its results in the order of their arrival, passes their output to a [`View`], and has their files written.
 
+mod fetching;
 mod final_output;
+mod restarts;
 mod summary;
 
 use std::{
@@ -15,11 +17,12 @@ use std::{
 
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use daemon_schema::{Intent, ResultArchive, Results, TaskResult, Tasks};
+use daemon_schema::{Checkpoint, FetchedBody, Intent, ResultArchive, Results, TaskResult, Tasks};
 use layout::Destinations;
 use system::clock::Stopwatch;
 use tokio::task::block_in_place;
 
+use self::fetching::Previews;
 use super::{
     Selection,
     output::{Printer, parse_live},
@@ -29,6 +32,7 @@ use super::{
 };
 use crate::{
     Client, PatientClient,
+    delivery::history::History,
     error::is_closed,
     routes,
     text::{Cell, full_name},
@@ -49,6 +53,8 @@ pub struct Follow {
     pub printed: usize,
     pub keep_order: bool,
     pub writes: bool,
+    /// `None` unless the command is `job fetch`.
+    pub fetch: Option<Fetch>,
     /// Whether it goes on until the job has ended.
     pub waits: bool,
     /// Whether it tells the state of the job, and ends with its exit code if it `waits`.
@@ -58,6 +64,13 @@ pub struct Follow {
     pub removes: bool,
     /// A sentence for the user, if the job turns out to take long.
     pub advice: Option<String>,
+}
+
+/// What `job fetch` writes besides results.
+#[derive(Clone, Copy)]
+pub struct Fetch {
+    /// Whether it writes the other files that tasks have left.
+    pub all: bool,
 }
 
 /// Shows a job that is being followed.
@@ -112,6 +125,7 @@ impl Follow {
             printed: 0,
             keep_order: false,
             writes: false,
+            fetch: None,
             waits: false,
             has_summary: true,
 
@@ -155,6 +169,13 @@ pub struct Follower<V> {
     missing: Vec<u32>,
     /// The tasks whose latest result could not be read or written.
     unreadable: BTreeSet<u32>,
+    /// The checkpoints of the selected tasks, as of the last check.
+    checkpoints: Vec<Checkpoint>,
+    /// Whether it has written their files too.
+    has_checkpoints: bool,
+    previews: Previews,
+    /// The runs of the single task whose output it has seen.
+    runs: BTreeSet<u64>,
 }
 
 impl<V: View> Follower<V> {
@@ -173,10 +194,10 @@ impl<V: View> Follower<V> {
             .with_context(|| format!("{name} has no tasks: use `tombolo logs` and `tombolo wait` instead"))?;
         let outs = super::after::outs(tasks);
         // Without `out`, only `fetch` writes files.
-        let writes = plan.writes && (!outs.is_empty() || !plan.waits);
+        let writes = plan.writes && (!outs.is_empty() || plan.fetch.is_some());
         let mut destinations = Destinations::new(outs, tasks.is_sweep);
         destinations.is_shell = tasks.is_shell;
-        if writes && !plan.waits {
+        if writes && plan.fetch.is_some() {
             destinations.leave_home(&std::env::current_dir()?);
         }
         let single = plan
@@ -191,9 +212,8 @@ impl<V: View> Follower<V> {
             has_stale_output: false,
             unpacker: Unpacker {
                 printer: if single.is_some() { Printer::for_one_task() } else { Printer::default() },
-                writer: writes.then(|| {
-                    Writer::new(destinations, job.name.clone(), job.id, tasks.count, job.created_at.unwrap_or_default())
-                }),
+                writer: writes
+                    .then(|| Writer::new(destinations, job.name.clone(), job.id, tasks.count, History::of_job(job.id))),
                 is_interrupted,
                 unfetched: (0, 0),
             },
@@ -212,6 +232,10 @@ impl<V: View> Follower<V> {
             notes: BTreeSet::new(),
             missing: Vec::new(),
             unreadable: BTreeSet::new(),
+            checkpoints: Vec::new(),
+            has_checkpoints: false,
+            previews: Previews::new(),
+            runs: BTreeSet::new(),
         })
     }
 
@@ -224,6 +248,8 @@ impl<V: View> Follower<V> {
         let stored = stored::parse(self.client.get(stored::route(self.job.id, None)).await)?;
         self.missing = stored.missing.into_iter().flatten().filter(|task| self.plan.selection.has(*task)).collect();
         self.missing.sort_unstable();
+        self.checkpoints = stored.checkpoints;
+        self.checkpoints.retain(|checkpoint| self.plan.selection.has(checkpoint.task));
         self.job = self.client.read(routes::intent(self.job.id)).await?;
         Ok(())
     }
@@ -268,11 +294,7 @@ impl<V: View> Follower<V> {
         let mut watch = Stopwatch::start();
         let mut wait = Duration::ZERO;
         loop {
-            let route = routes::results(self.job.id)
-                .with_query("after", self.after)
-                .with_query("waitMs", wait.as_millis())
-                .with_optional("task", self.plan.selection.single());
-            let Results { results, next, more, ended } = self.client.read(route).await?;
+            let Results { results, next, more, ended } = self.next_page(wait).await?;
             let is_empty = results.is_empty();
             self.queue.extend(results.into_iter().filter(|result| self.plan.selection.has(result.task)));
             self.after = next;
@@ -310,13 +332,16 @@ impl<V: View> Follower<V> {
                 if may_change || !ended {
                     self.read_record().await;
                 }
+                self.write_checkpoints().await?;
                 self.write_table()?;
                 if ended && self.has_delivered_all() {
                     // If the node doesn't learn it, it merely keeps the job.
-                    let _ = stored::mark_fetched(self.client.now(), &self.job.id.to_string(), self.after).await;
+                    let body = FetchedBody { after: self.after, checkpoints: self.has_checkpoints };
+                    let _ = self.client.now().post(routes::results_fetched(self.job.id), &body).await;
                 }
                 return Ok(());
             }
+            self.preview().await;
             wait = if is_live { Duration::ZERO } else { LONG_POLL };
         }
     }
@@ -353,6 +378,7 @@ impl<V: View> Follower<V> {
                 }
             };
             let Some((run, streams)) = parse_live(&response) else { return Ok(false) };
+            self.mark_start(run);
             self.unpacker.printer.begin(run);
             for (stream, bytes) in streams.iter().enumerate() {
                 self.unpacker.printer.print(stream, bytes, |stream, new| self.view.write(stream, new))?;
@@ -368,6 +394,7 @@ impl<V: View> Follower<V> {
         let prints = self.plan.prints && is_new;
         let has_failed = result.failure.is_some();
         self.unreadable.remove(&result.task);
+        self.previews.indexes.remove(&result.task);
         if self.view.takes_results() && prints {
             let archive = result.archive.clone().map(|archive| ResultArchive { data: None, ..archive });
             self.view.show_result(&TaskResult { archive, ..result.clone() })?;
@@ -386,6 +413,9 @@ impl<V: View> Follower<V> {
             files: writes && (!has_failed || is_failure && is_sweep),
         };
         let later = Uses { streams: now.streams.map(|now| prints && !now), files: writes && !now.files };
+        if prints && self.single.is_some() {
+            self.mark_result(&result);
+        }
         self.read(&result, now).await?;
         if prints
             && self.single.is_some()
@@ -393,7 +423,10 @@ impl<V: View> Follower<V> {
         {
             self.last = Some(result.clone());
         }
-        if is_failure && let Some([_, errors]) = &mut self.unpacker.printer.transcripts {
+        if is_failure
+            && !result.resumable
+            && let Some([_, errors]) = &mut self.unpacker.printer.transcripts
+        {
             // An error that occurs again is news.
             errors.forget();
         }
@@ -405,8 +438,8 @@ impl<V: View> Follower<V> {
         }
         if result.interrupted {
             self.unpacker.writer.iter_mut().for_each(|writer| writer.table.count_interruption(&result));
-            if prints && self.single.is_some() && self.plan.has_summary {
-                self.view.note(&self.job, "the task was interrupted here");
+            if prints {
+                self.note_interruption(&result);
             }
         }
         for note in result.notes.iter().filter(|_| is_new && (self.plan.has_summary || self.plan.writes)) {
@@ -448,7 +481,7 @@ impl<V: View> Follower<V> {
         if has_any {
             let name = full_name(&self.job);
             let note = format!(
-                "interrupted tasks will run again; to fetch their partial files, run `tombolo job stop {name}` first"
+                "interrupted tasks will run again; to get their files so far, run `tombolo job fetch {name} --follow`"
             );
             self.view.note(&self.job, &note);
         }
@@ -474,15 +507,17 @@ impl<V: View> Follower<V> {
     /// Uses a result. One that can't be read or written doesn't keep the others from the user.
     async fn read(&mut self, result: &TaskResult, uses: Uses) -> anyhow::Result<()> {
         let mut known = self.unpacker.known(result, uses);
+        let mut is_compared = self.may_have_parts(result, uses);
         loop {
-            let Err(error) = self.read_once(result, uses, known).await else { return Ok(()) };
-            // Only the whole archive tells damage from a broken connection.
+            let Err(error) = self.read_once(result, uses, known, is_compared).await else { return Ok(()) };
+            // Only the whole archive tells damage from a broken connection, or from a local file that has changed meanwhile.
             known = [0; 2];
+            let was_compared = std::mem::take(&mut is_compared);
             self.unpacker.writer.iter_mut().for_each(Writer::abandon);
             if is_closed(&error) || self.unpacker.is_interrupted.load(Ordering::Relaxed) {
                 return Err(error);
             }
-            if !self.client.waits_after(&error).await? {
+            if !was_compared && !self.client.waits_after(&error).await? {
                 if let Some(ResultArchive { digest, data: None, .. }) = &result.archive {
                     stored::parse(self.client.get(stored::route(self.job.id, Some(*digest))).await)?;
                 }
@@ -495,9 +530,19 @@ impl<V: View> Follower<V> {
         }
     }
 
-    async fn read_once(&mut self, result: &TaskResult, uses: Uses, known: [u64; 2]) -> anyhow::Result<()> {
+    async fn read_once(
+        &mut self,
+        result: &TaskResult,
+        uses: Uses,
+        known: [u64; 2],
+        is_compared: bool,
+    ) -> anyhow::Result<()> {
         if let Some(writer) = self.unpacker.writer.as_mut().filter(|_| uses.files) {
             writer.begin()?;
+            if !uses.streams.contains(&true) && writer.has(result) {
+                writer.skip(result);
+                return Ok(());
+            }
         }
         self.note_moves();
         match result.archive.as_ref().filter(|_| uses.files || uses.streams.contains(&true)) {
@@ -505,6 +550,12 @@ impl<V: View> Follower<V> {
             Some(ResultArchive { data: Some(data), .. }) => {
                 self.unpacker.unpack(result, uses, false, &BASE64_STANDARD.decode(data)?[..], |stream, new| {
                     self.view.write(stream, new)
+                })?;
+            }
+            Some(archive) if is_compared => {
+                let pieces = self.compare(result, archive).await?;
+                block_in_place(|| {
+                    self.unpacker.unpack(result, uses, false, pieces, |stream, new| self.view.write(stream, new))
                 })?;
             }
             Some(ResultArchive { digest, .. }) => {

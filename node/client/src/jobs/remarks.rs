@@ -6,13 +6,9 @@ use std::{
 };
 
 use ignore::WalkBuilder;
-use kernel::Time;
 use layout::Destinations;
 
-use crate::delivery::{
-    NAMED, list,
-    versions::{has_changed_since, numbers},
-};
+use crate::delivery::{NAMED, history::History, list, versions::numbers};
 
 /// The most files that are remembered as left out, or examined for their age. This bounds memory and time for huge folders.
 const MAX_PATHS: usize = 10_000;
@@ -45,8 +41,8 @@ impl Remarks {
         list("left out because they are special files, or not among the outputs:", &self.left_out, NAMED)
     }
 
-    /// Reports the outputs that no task has written, and files among the results that were there before the job `began`.
-    pub(super) fn on_outputs(&self, destinations: &Destinations, began: Time) -> Vec<String> {
+    /// Reports the outputs that no task has written, and files among the results that were there before the job.
+    pub(super) fn on_outputs(&self, destinations: &Destinations, history: &History) -> Vec<String> {
         let unwritten =
             destinations.outs().enumerate().filter(|(at, _)| self.has_success && !self.written.contains(at));
         let unwritten = unwritten.map(|(_, out)| if out.path == "." { "a file" } else { &out.path });
@@ -62,7 +58,7 @@ impl Remarks {
         });
         let files = walk.into_iter().flatten().flatten().take(MAX_PATHS);
         let older = files.filter(|entry| {
-            !entry.path().is_dir() && entry.metadata().is_ok_and(|metadata| !has_changed_since(&metadata, began))
+            !entry.path().is_dir() && entry.metadata().is_ok_and(|metadata| history.is_older(&metadata))
         });
         let older: BTreeSet<_> = older.map(ignore::DirEntry::into_path).collect();
         let notes = [

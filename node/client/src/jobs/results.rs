@@ -7,19 +7,27 @@ mod safety;
 #[cfg(test)]
 mod tests;
 
-use std::{fs, io, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use anyhow::Context as _;
 use daemon_schema::{JobRecord, TaskResult};
-use kernel::{Digest, IntentId, Time};
+use kernel::{Digest, IntentId};
 use layout::{Destinations, FAILED, HEADER, RECORD, TABLE, Table, record_text};
 
-use super::{claim, remarks::Remarks, repetition::read_file};
+use orchestrator::intent::Intent;
+
+use super::{claim, remarks::Remarks};
 use crate::{
     delivery::{
         Delivery, cannot_write,
+        history::{Batch, History},
+        lock::Lock,
         staging::Staging,
-        versions::{is_provisional, move_to_earlier},
+        versions::{is_provisional, move_to_earlier, remove_empty_folders},
     },
     names::short_node_id,
 };
@@ -37,13 +45,15 @@ pub(super) struct Writer {
     pub(super) delivery: Delivery,
     pub(super) table: Table,
     pub(super) remarks: Remarks,
+    /// The positions of the outputs that the staged result has.
+    pub(super) outputs: BTreeSet<usize>,
     pub(super) record: Option<JobRecord>,
 }
 
 impl Writer {
-    pub(super) fn new(destinations: Destinations, job: String, id: IntentId, count: u32, began: Time) -> Self {
-        let (table, remarks) = Default::default();
-        let mut delivery = Delivery::new(job.clone(), id, began);
+    pub(super) fn new(destinations: Destinations, job: String, id: IntentId, count: u32, history: History) -> Self {
+        let (table, remarks, outputs) = Default::default();
+        let mut delivery = Delivery::new(job.clone(), id, history);
         delivery.rules.is_source = destinations.is_shell;
         Self {
             destinations,
@@ -55,12 +65,22 @@ impl Writer {
             delivery,
             table,
             remarks,
+            outputs,
             record: None,
         }
     }
 
     /// Makes sure that the folders for the next result hold no results of another job.
     pub(super) fn begin(&mut self) -> anyhow::Result<()> {
+        if self.has_claimed {
+            return self.claim();
+        }
+        let _lock = Lock::acquire();
+        self.delivery.rules.history.observe_new(self.destinations.places(None));
+        self.claim()
+    }
+
+    fn claim(&mut self) -> anyhow::Result<()> {
         let listed = self.destinations.main().filter(|_| !self.has_claimed).and_then(|main| claim::last_listed(&main));
         for (folder, is_numbered) in self.destinations.roots() {
             let shown = folder.display();
@@ -91,28 +111,80 @@ impl Writer {
     /// Forgets a result that could not be read to its end.
     pub(super) fn abandon(&mut self) {
         self.delivery.abandon();
+        self.outputs.clear();
     }
 
     /// Moves the staged files to their destinations, and removes the folders of the task's earlier attempts.
     pub(super) fn finish(&mut self, result: &TaskResult) -> anyhow::Result<()> {
-        // A shell that has moved still has the files from its first start.
-        let is_repeated = result.attempt > 1 || self.table.was_repeated(result);
-        if !self.destinations.is_sweep && is_repeated && !self.destinations.is_shell {
-            // Like a local run, it takes the names of the files from before its own start.
-            self.delivery.rules.began = self.delivery.rules.began.max(result.started_at);
-        }
-        if self.destinations.is_sweep {
-            self.delivery.suffix = format!(".{}-{}", self.job, result.task);
-        }
+        let _lock = Lock::acquire();
+        self.claim()?;
         let failed = Path::new(FAILED).join(result.task.to_string());
         let has_failed = |root: &Path| root.join(&failed).is_dir() && !root.join(FAILED).is_symlink();
         for root in self.destinations.roots().keys().filter(|root| has_failed(root)) {
             self.discard(root, &failed).with_context(|| format!("cannot remove {}", root.join(&failed).display()))?;
         }
-        self.delivery.finish(result.failure.is_some())?;
-        self.remarks.has_success |= result.failure.is_none();
-        self.table.add(result, &result.node.as_ref().map(short_node_id).unwrap_or_default());
+        let mut outdated = self.delivery.rules.history.previewed(result.task);
+        self.merge(result.task, result.failure.is_some())?;
+        let placed = std::mem::take(&mut self.delivery.placed);
+        for path in &placed {
+            outdated.remove(path);
+        }
+        self.remove_previews(outdated);
+
+        let outputs = std::mem::take(&mut self.outputs);
+        let batch = if result.failure.is_none() && self.remarks.left_out.is_empty() {
+            Batch::Success { task: result.task, run: result.run, outputs: outputs.clone() }
+        } else {
+            Batch::Failure { task: result.task }
+        };
+        self.delivery.rules.history.note_written(batch, placed);
+        self.count(result, outputs);
         Ok(())
+    }
+
+    /// Moves staged files that are no result to their destinations.
+    pub(super) fn finish_files(&mut self, task: u32, batch: Batch, is_provisional: bool) -> anyhow::Result<()> {
+        let _lock = Lock::acquire();
+        self.claim()?;
+        self.merge(task, is_provisional)?;
+        self.delivery.rules.history.note_written(batch, std::mem::take(&mut self.delivery.placed));
+        Ok(())
+    }
+
+    /// Returns whether the user has all files of a result, as an earlier command has written them.
+    pub(super) fn has(&self, result: &TaskResult) -> bool {
+        self.delivery.rules.history.intact(result.run).is_some()
+    }
+
+    /// Counts a result that the user [has](Self::has).
+    pub(super) fn skip(&mut self, result: &TaskResult) {
+        let outputs = self.delivery.rules.history.intact(result.run).cloned().unwrap_or_default();
+        self.count(result, outputs);
+    }
+
+    /// Removes files that a running task no longer has, unless the user has changed them.
+    pub(super) fn remove_previews(&self, paths: BTreeSet<PathBuf>) {
+        let places = self.destinations.places(None);
+        for path in paths.iter().filter(|path| !path.is_dir() && is_provisional(path, self.id)) {
+            let _ = fs::remove_file(path);
+            let top = places.iter().find(|place| path.starts_with(place)).unwrap_or(path);
+            remove_empty_folders(path.parent().unwrap_or(path), top);
+        }
+    }
+
+    fn merge(&mut self, task: u32, is_provisional: bool) -> anyhow::Result<()> {
+        if self.destinations.is_sweep {
+            self.delivery.suffix = format!(".{}-{task}", self.job);
+        }
+        self.delivery.finish(is_provisional)
+    }
+
+    fn count(&mut self, result: &TaskResult, outputs: BTreeSet<usize>) {
+        if result.failure.is_none() {
+            self.remarks.has_success = true;
+            self.remarks.written.extend(outputs);
+        }
+        self.table.add(result, &result.node.as_ref().map(short_node_id).unwrap_or_default());
     }
 
     /// Removes the folder of a failed attempt, or moves it aside if the user has worked in it.
@@ -127,6 +199,7 @@ impl Writer {
     /// Writes the table and the record of a sweep.
     pub(super) fn write_table(&mut self) -> anyhow::Result<()> {
         self.abandon();
+        let _lock = self.destinations.is_sweep.then(Lock::acquire);
         let Some(folder) =
             self.destinations.main().filter(|folder| !self.table.is_empty() && !claim::is_taken(folder, self.id))
         else {
@@ -138,26 +211,24 @@ impl Writer {
         }
         let old = fs::read_to_string(folder.join(TABLE)).ok().filter(|text| text.starts_with(HEADER));
         let table = self.table.text(old.as_deref().unwrap_or_default(), self.record.as_ref());
-        let mut files = vec![(TABLE, table, old.is_some())];
-        if let Some(record) = &self.record {
-            let is_own = read_file(&folder.join(RECORD)).is_ok_and(|old| old.status.id == self.id);
-            files.push((RECORD, record_text(record)?, is_own));
-        }
-        for (name, text, is_own) in files {
+        let record = self.record.as_ref().map(record_text).transpose()?;
+        let texts = Vec::from_iter([&*table].into_iter().chain(record.as_deref()));
+        for (name, text) in [TABLE, RECORD].into_iter().zip(&texts) {
             let path = folder.join(name);
             let mut staging = Staging::default();
             let mut writing = || {
-                if !is_own && path.exists() {
+                let is_spare = |old: Vec<u8>| old == text.as_bytes() || claim::is_unedited(&folder, &old);
+                if path.exists() && !fs::read(&path).is_ok_and(is_spare) {
                     self.remarks.aside.extend(move_to_earlier(&folder, &[name.into()])?);
                 }
                 fs::create_dir_all(&folder)?;
                 let new = staging.path_near(&folder)?;
-                fs::write(&new, &text)?;
+                fs::write(&new, text)?;
                 fs::rename(new, &path)
             };
             writing().with_context(|| cannot_write(&path))?;
         }
-        Ok(())
+        claim::note_texts(&folder, &texts).with_context(|| cannot_write(&folder))
     }
 
     /// Returns sentences on how the user's folders differ from the results. Some only apply if it has written `all` results.
@@ -165,8 +236,18 @@ impl Writer {
         let mut notes = self.delivery.report.notes();
         notes.extend(self.remarks.on_files());
         if all && !self.destinations.is_shell {
-            notes.extend(self.remarks.on_outputs(&self.destinations, self.delivery.rules.began));
+            notes.extend(self.remarks.on_outputs(&self.destinations, &self.delivery.rules.history));
         }
         notes
+    }
+}
+
+/// Notes the files that a job's results may replace. Those that the user writes from now on stay.
+pub(crate) fn note_submission(id: IntentId, intent: &Intent) {
+    let Some((_, tasks)) = intent.job() else { return };
+    let mut history = History::of_job(id);
+    history.note_submission();
+    if let Some(worker) = tasks.worker.as_ref().filter(|worker| !worker.out.is_empty()) {
+        history.observe(Destinations::new(worker.out.clone(), tasks.is_sweep()).places(None));
     }
 }

@@ -1,14 +1,14 @@
-//! Asks the node whether it still has all the results of a job, and tells it when they have been fetched.
+//! Asks the node whether it still has all the results of a job, and describes what else it keeps.
 
 use std::fmt::Display;
 
-use daemon_schema::{ApiError, FetchedBody, StoredResults};
+use daemon_schema::{ApiError, Checkpoint, FileCount, StoredResults};
 use kernel::Digest;
 
 use crate::{
-    Client, read,
+    read,
     routes::{self, Get, Route},
-    text::count,
+    text::{Cell as _, count, size},
 };
 
 /// The most tasks that the error names.
@@ -29,11 +29,6 @@ pub fn parse(response: anyhow::Result<serde_json::Value>) -> anyhow::Result<Stor
     }
 }
 
-/// Tells the node that the user has all results up to the cursor `after`, so that the job may expire.
-pub(crate) async fn mark_fetched(client: &Client, job: &str, after: u64) -> anyhow::Result<()> {
-    client.post(routes::results_fetched(job), &FetchedBody { after }).await.map(drop)
-}
-
 /// Fails if the results of any tasks are `missing`.
 pub fn ensure_complete(job: &str, missing: &[u32]) -> anyhow::Result<()> {
     let mut tasks: Vec<_> = missing.iter().take(NAMED).map(u32::to_string).collect();
@@ -45,4 +40,34 @@ pub fn ensure_complete(job: &str, missing: &[u32]) -> anyhow::Result<()> {
         tasks.join(", ")
     );
     Ok(())
+}
+
+/// Adds up the files that only these checkpoints have.
+pub fn unique_files(checkpoints: &[Checkpoint]) -> FileCount {
+    let mut total = FileCount::default();
+    checkpoints.iter().for_each(|checkpoint| total.add(&checkpoint.unique));
+    total
+}
+
+/// Returns a phrase such as `2 files, 1.2 MiB (model.pt, log)`.
+pub fn describe(FileCount { files, bytes, names }: &FileCount) -> String {
+    let more = if (names.len() as u64) < *files { ", …" } else { "" };
+    format!(
+        "{}, {} ({}{more})",
+        count(usize::try_from(*files).unwrap_or(usize::MAX), "file"),
+        size(*bytes),
+        names.join(", ").cell()
+    )
+}
+
+/// Says how the unfinished tasks of a job can run again, given their checkpoints.
+pub fn retry_advice(job: &str, checkpoints: &[Checkpoint]) -> String {
+    let unfinished = Vec::from_iter(checkpoints.iter().filter(|checkpoint| !checkpoint.succeeded));
+    if unfinished.is_empty() {
+        format!("`tombolo job retry {job}` to run its unfinished tasks from their start")
+    } else if unfinished.iter().all(|checkpoint| checkpoint.resumes) {
+        format!("`tombolo job retry {job}` to resume it")
+    } else {
+        format!("`tombolo job retry {job}` to start it over (add --resume to continue in its working folder)")
+    }
 }

@@ -2,20 +2,16 @@
 
 use std::{
     io::{self, Read},
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, atomic::AtomicBool},
 };
 
 use archive::{Details, Entry, Kind};
-use daemon_schema::{Checkpoint, Intent, TaskResult};
-use layout::{Destinations, read_entries};
-use orchestrator::intent::{Out, OutKind};
-use system::clock;
-use tokio::task::block_in_place;
+use daemon_schema::TaskResult;
+use layout::read_entries;
 use worker::archive::{DELETED, FILES, STREAMS};
 
 use super::{output::Printer, results::Writer};
-use crate::{Client, delivery::versions::move_to_earlier, routes, text::Cell as _};
 
 /// The daemon must hash a result that it shortens, which only pays if that saves at least one of so many bytes.
 const MIN_SAVING: u64 = 16;
@@ -42,7 +38,7 @@ pub(super) struct Unpacker {
 /// Passes a file of the working folder to the writer, or notes that it is left out.
 fn stage(writer: &mut Writer, task: u32, has_failed: bool, path: &Path, entry: Entry<'_>) -> anyhow::Result<()> {
     let is_folder = entry.kind == Kind::Folder;
-    writer.remarks.written.extend(writer.destinations.matching(path, is_folder).filter(|_| !has_failed));
+    writer.outputs.extend(writer.destinations.matching(path, is_folder));
     let is_plain = match &entry.kind {
         Kind::File | Kind::Folder | Kind::Symlink(_) => true,
         Kind::HardLink(first) => writer.delivery.has_staged(first),
@@ -53,14 +49,6 @@ fn stage(writer: &mut Writer, task: u32, has_failed: bool, path: &Path, entry: E
         return Ok(());
     };
     writer.delivery.stage(&to, entry)
-}
-
-/// Passes a checkpoint to the writer, as if the task had written it to the output `folder`.
-fn stage_checkpoint(writer: &mut Writer, task: u32, folder: &Path, mut bytes: impl Read) -> anyhow::Result<()> {
-    read_entries(&mut bytes, &AtomicBool::new(false), |entry| {
-        stage(writer, task, false, &folder.join(&entry.path), entry)
-    })
-    .map(drop)
 }
 
 /// Returns the stream that an entry has, and the offset at which it begins.
@@ -135,33 +123,4 @@ impl Unpacker {
         );
         Ok(())
     }
-}
-
-/// Writes checkpoints to `checkpoints/JOB/TASK`, and calls `on_written` with the folder of each.
-pub async fn write_checkpoints(
-    client: &Client,
-    job: &Intent,
-    checkpoints: &[Checkpoint],
-    on_written: impl Fn(&Checkpoint, &Path),
-) -> anyhow::Result<()> {
-    let name = job.name.cell();
-    let out = Out { path: format!("checkpoints/{name}"), shared: None, kind: OutKind::Folder };
-    let root = PathBuf::from(&out.path);
-    let mut writer = Writer::new(Destinations::new(vec![out], true), job.name.clone(), job.id, 1, clock::wall());
-    let tell = |note: &String| client.step(&format!("{name}: {note}"));
-    for checkpoint in checkpoints {
-        let task = checkpoint.task;
-        let number = checkpoint.task.to_string();
-        let bytes = client.reader(routes::checkpoint(job.id, &number)).await?;
-        block_in_place(|| stage_checkpoint(&mut writer, task, &root, bytes))?;
-        let folder = root.join(&number);
-        if folder.exists() {
-            writer.remarks.aside.extend(move_to_earlier(&root, &[number.into()])?);
-        }
-        writer.finish(&TaskResult { task, ..TaskResult::default() })?;
-        writer.remarks.take_moves().iter().for_each(tell);
-        on_written(checkpoint, &folder);
-    }
-    writer.notes(false).iter().for_each(tell);
-    Ok(())
 }

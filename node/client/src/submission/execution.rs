@@ -12,7 +12,7 @@ use crate::{
     Client,
     handover::Keeper,
     intents::delete_data,
-    jobs::{packages::DefaultImage, record, tools},
+    jobs::{packages::DefaultImage, record, results, tools},
     read, routes,
     text::Cell as _,
     volumes::fetch,
@@ -188,6 +188,7 @@ impl Uploaded {
             record::send(&client, id, &intent.name, record).await;
         }
         fetch::remember(id, sent.writable)?;
+        results::note_submission(id, &intent);
         if options.deletes_data {
             delete_data(&client, id).await?;
         }

@@ -23,7 +23,7 @@ use super::draft::{Draft, JobDraft, TaskValues};
 use crate::{
     Client,
     jobs::{
-        after::EarlierJobs,
+        after::{self, EarlierJobs},
         defaults,
         input::Sources,
         mounts::Mount,
@@ -57,6 +57,10 @@ pub struct Job {
     pub mounts: Vec<Mount>,
     /// The names of the jobs whose results it gets.
     pub after: Vec<String>,
+    /// The same for jobs that only have to end.
+    pub after_any: Vec<String>,
+    /// Whether a task that runs again continues in its working folder.
+    pub resume: bool,
     /// Whether each task gets a copy of this process's standard input.
     pub stdin: bool,
     pub out: Vec<Out>,
@@ -120,6 +124,8 @@ impl Job {
             sources: Sources::default(),
             mounts: Vec::new(),
             after: Vec::new(),
+            after_any: Vec::new(),
+            resume: false,
             stdin: false,
             out: Vec::new(),
             each: Vec::new(),
@@ -158,17 +164,22 @@ impl Job {
             !self.stdin || self.component().is_none(),
             "--stdin needs a container: for a WebAssembly component, pass the data with --mount"
         );
+        ensure!(
+            !self.resume || self.component().is_none(),
+            "--resume needs a container: a WebAssembly component has no working folder"
+        );
         let name = match (&self.name, self.shell) {
             (Some(name), _) => name.clone(),
             (None, Some(_)) => defaults::next_name(node, &["shell".to_owned()]).await?,
             (None, None) => defaults::next_name(node, &self.command).await?,
         };
         let earlier = match node {
-            Some(node) => EarlierJobs::find(node, &self.after).await?,
+            Some(node) => EarlierJobs::find(node, &[&*self.after, &self.after_any].concat()).await?,
             None => EarlierJobs::default(),
         };
-        let mounted = self.mounts.iter().filter_map(Mount::local_path);
-        earlier.check(&Vec::from_iter(self.each.iter().map(Path::new).chain(mounted)))?;
+        let mounted = Vec::from_iter(self.mounts.iter().filter_map(Mount::local_path));
+        earlier.check(&Vec::from_iter(self.each.iter().map(Path::new).chain(mounted.iter().copied())))?;
+        let read_early = after::read_early(&self.each, &mounted);
 
         let mut components = Vec::new();
         let mut default_image = None;
@@ -194,7 +205,12 @@ impl Job {
             }
             PackageChoice::OfProject | PackageChoice::None => None,
         };
-        let intent = self.intent(&name, workload, earlier.named.clone());
+        let mut intent = self.intent(&name, workload, earlier.named.clone());
+        if let Some(worker) = intent.worker_mut().filter(|worker| !worker.after.is_empty()) {
+            let (required, others) = earlier.named.split_at(self.after.len());
+            worker.may_fail = others.iter().filter(|job| !required.contains(job)).copied().collect();
+            worker.read_early = read_early;
+        }
 
         let written = match self.component() {
             Some(file) => record::portable(file),
@@ -274,6 +290,7 @@ impl Job {
             out: self.out.clone(),
             setup: self.setup.as_ref().map(|script| format!("{}{script}", bash::SETUP_LINE)),
             shared_folder: self.shared_folder,
+            resume: self.resume,
             stdin: self.stdin,
             scatter: self.scatter,
             after,

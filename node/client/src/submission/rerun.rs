@@ -65,6 +65,8 @@ impl Rerun {
         let earlier = earlier_jobs(node, &mut self.recorded, &name, user).await?;
         if let Some(worker) = intent.worker_mut() {
             worker.after.clone_from(&earlier.named);
+            let may_fail = &self.recorded.record.status.after_any;
+            worker.may_fail = earlier.named.iter().filter(|job| may_fail.contains(job)).copied().collect();
         }
         let outs = intent.worker().map(|worker| worker.out.clone()).unwrap_or_default();
         let values = self.recorded.values_for(&mut intent)?;

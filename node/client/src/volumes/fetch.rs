@@ -36,7 +36,7 @@ use super::{
 };
 use crate::{
     Client,
-    delivery::Delivery,
+    delivery::{Delivery, history::History},
     events::Event,
     intents,
     packing::{listing::File, mount::LocalMount},
@@ -184,7 +184,7 @@ async fn bring(
         let is_wanted = move |name: &Path| files.as_ref().is_none_or(|files| files.contains(name));
         Archive::of(store.clone(), is_wanted).map(|archive| io::BufReader::with_capacity(BUFFER, archive))
     };
-    let mut delivery = Delivery::new(intent.name.clone(), intent.id, mount.created_at);
+    let mut delivery = Delivery::new(intent.name.clone(), intent.id, History::of_mounts(intent.id));
     let reporter = Arc::clone(&client.reporter);
     let apply = move || {
         let notes = home.apply(open, &mut known, &mut delivery);
@@ -219,6 +219,7 @@ pub fn remember(id: IntentId, new: Paths) -> anyhow::Result<()> {
     if new.is_empty() {
         return Ok(());
     }
+    History::of_mounts(id).observe_new(new.values().cloned());
     let mut paths = paths_of(id);
     paths.extend(new);
     let file = paths_file(id)?;

@@ -1,14 +1,20 @@
 //! `tombolo delete`: ends intents.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io::{self, IsTerminal as _},
+    time::Duration,
+};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, anyhow, ensure};
 use clap::Args;
 use client::{
     Client,
     intents::{wait_until_gone, wait_until_stopped},
+    jobs::stored,
     routes,
     volumes::fetch,
+    wait,
 };
 use daemon::api::schema::{Condition, Intent, Phase, ServiceNames};
 use kernel::{IntentId, Span};
@@ -20,6 +26,7 @@ use super::{
     volume::bring_home,
 };
 use crate::{
+    cells::full_name,
     cli::{Global, arguments::complete},
     terminal,
 };
@@ -40,8 +47,8 @@ pub(crate) struct DeleteArgs {
     /// How long to wait [default: 1m for the daemon to respond, and 11m for workloads to stop]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
-    /// Also delete the data in the workloads' volumes, and don't fetch what containers have written to mounted folders;
-    /// otherwise the providers keep the data for a while
+    /// Also delete the data in the workloads' volumes, and the files of jobs, shells and mounted folders that haven't
+    /// been fetched; otherwise the providers keep volumes for a while
     #[arg(long)]
     delete_data: bool,
 }
@@ -58,6 +65,7 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
         earlier.insert(id, tasks.map(|tasks| tasks.after).unwrap_or_default());
     }
     for id in ids.iter().filter(|_| !args.delete_data) {
+        guard_files(global, &client, *id, args.timeout.unwrap_or(TIMEOUT)).await?;
         fetch_mounts(global, &client, *id, args.timeout.unwrap_or(STOP_TIMEOUT)).await.map_err(|error| {
             anyhow!("nothing was deleted: {error:#}. To discard all of the workload's data instead, pass --delete-data")
         })?;
@@ -78,6 +86,46 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
         print_deleted(global, &client, id, if args.wait { "deleted" } else { "deleting" }).await?;
     }
     Ok(())
+}
+
+/// Fails if a job or a shell has the only copy of any file, unless the user gives that up.
+async fn guard_files(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {
+    let job: Intent = client.read(routes::intent(id)).await?;
+    let name = full_name(&job);
+    let Some(tasks) = job.tasks.filter(|_| job.phase != Phase::Deleted) else { return Ok(()) };
+    let may_ask = io::stdin().is_terminal() && !terminal::is_in_script();
+    let loss = if tasks.ended || !may_ask || tasks.running.is_empty() {
+        // Only the result of a task shows whether it has written anything.
+        if !tasks.running.is_empty() {
+            client.post_empty(routes::stop_job(id)).await?;
+            let ending = wait::until(async || {
+                Ok(client.read(routes::intent(id)).await?.tasks.is_none_or(|tasks| tasks.ended).then_some(()))
+            });
+            let _ = tokio::time::timeout(timeout.to_std(), ending).await;
+        }
+        unfetched(client, id).await?
+    } else {
+        Some("the files of its running tasks".to_owned())
+    };
+    let Some(loss) = loss else { return Ok(()) };
+    let fetch = global.command(&format!("tombolo job fetch {name} --all"));
+    let is_given_up = may_ask && terminal::confirm(&format!("{name} has the only copy of {loss}. Delete it anyway?"))?;
+    ensure!(
+        is_given_up,
+        "nothing was deleted, because {name} has the only copy of {loss}: once it has ended, run `{fetch}` to get them, \
+         or pass --delete-data to discard them"
+    );
+    Ok(())
+}
+
+/// Describes the files of a job that its user doesn't have.
+async fn unfetched(client: &Client, id: IntentId) -> anyhow::Result<Option<String>> {
+    let Some(tasks) = client.read(routes::intent(id)).await?.tasks else { return Ok(None) };
+    if tasks.uncollected || !tasks.running.is_empty() {
+        return Ok(Some("the files that are still at a provider".to_owned()));
+    }
+    let files = client.read(routes::unfetched_files(id)).await?;
+    Ok((files.files > 0).then(|| stored::describe(&files)))
 }
 
 /// Stops a workload with writable mounts, and brings their files home.

@@ -33,7 +33,10 @@ mod stop;
 mod submit;
 
 use clap::{Args, Subcommand};
-use client::jobs::{Selection, follow::Follow};
+use client::jobs::{
+    Selection,
+    follow::{Fetch, Follow},
+};
 use daemon::api::schema::Phase;
 
 use self::interrupts::Interrupt;
@@ -102,6 +105,12 @@ pub(crate) enum JobCommand {
         /// The job, or some of its tasks, such as render-1/17,230-240
         #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
         selection: Selection,
+        /// Keep the outputs of running tasks up to date until the job ends, and exit with its exit code
+        #[arg(short, long, conflicts_with = "checkpoint")]
+        follow: bool,
+        /// Also write the files that tasks have left besides their outputs, and those in $TOMBOLO_CHECKPOINT
+        #[arg(long, conflicts_with = "checkpoint")]
+        all: bool,
         /// Instead of the results, write each task's latest checkpoint to checkpoints/NAME/TASK
         #[arg(long)]
         checkpoint: bool,
@@ -186,8 +195,9 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
                 .map_err(OwnError::wrap)
         }
         JobCommand::Fetch { selection, checkpoint: true, .. } => checkpoints::fetch(global, selection).await,
-        JobCommand::Fetch { selection, checkpoint: false, .. } => {
-            follow::run(global, Follow { writes: true, ..Follow::of(selection) }, Interrupt::Detaches).await
+        JobCommand::Fetch { selection, checkpoint: false, follow, all, .. } => {
+            let plan = Follow { writes: true, waits: follow, fetch: Some(Fetch { all }), ..Follow::of(selection) };
+            follow::run(global, plan, Interrupt::Detaches).await
         }
         JobCommand::Retry { args, .. } => Box::pin(retry::retry(global, *args)).await.map_err(OwnError::wrap),
         JobCommand::Rerun { args, .. } => Box::pin(rerun::rerun(global, *args)).await.map_err(OwnError::wrap),

@@ -34,6 +34,7 @@ use super::{
     activity::{self, Activity, Helpers, Process, Traffic},
     frames::{Decoder, Ending, Frame, HEARTBEAT, MAX_PIECE},
     output::Output,
+    strays,
 };
 use crate::{autosave, clock, program::own_command, runner::CHECKPOINT_VARIABLE};
 
@@ -97,6 +98,9 @@ pub(super) fn serve(idle: Duration, ports: Vec<u16>, program: &[String]) -> io::
         session.announce("this shell has to end: stopping its programs");
     }
     session.end_programs();
+    if let Some(names) = strays::find(Path::new(SOCKET)) {
+        writeln!(io::stderr(), "tombolo: discarded the files outside /job/work ({names})")?;
+    }
     if status.is_none() {
         let _ = kill_process(Pid::from_child(&last), Signal::HUP);
     }
@@ -114,22 +118,33 @@ impl Watch<'_> {
         loop {
             let mut shell = session.start("login", program)?;
             let Some(status) = self.wait(&mut shell)? else { return Ok((shell, None)) };
-            let Some(names) = session.leftovers() else { return Ok((shell, Some(status))) };
-            if !program.is_empty() && !session.output.lock().is_attached() {
-                writeln!(
-                    io::stderr(),
-                    "tombolo: the command has ended: stopping the programs that it has left ({names})"
-                )?;
+            let programs = session.leftovers();
+            let files = strays::find(Path::new(SOCKET));
+            if programs.is_none() && files.is_none() {
                 return Ok((shell, Some(status)));
             }
+            if !program.is_empty() && !session.output.lock().is_attached() {
+                if let Some(names) = programs {
+                    writeln!(
+                        io::stderr(),
+                        "tombolo: the command has ended: stopping the programs that it has left ({names})"
+                    )?;
+                }
+                return Ok((shell, Some(status)));
+            }
+
             session.reset_screen();
-            let mut question = session.start("ask", &[names])?;
+            let mut question = session.start("ask", &[question(programs.as_deref(), files.as_deref())])?;
             match self.wait(&mut question)? {
                 Some(answer) if !answer.success() => {}
                 answer => return Ok((question, answer.and(Some(status)))),
             }
-            session.announce("to end the shell later, attach and exit again");
-            session.output.lock().close(Ending::Left);
+            if files.is_some() {
+                session.announce("to keep these files, move them into /job/work, and exit again");
+            } else {
+                session.announce("to end the shell later, attach and exit again");
+                session.output.lock().close(Ending::Left);
+            }
             program = &[];
         }
     }
@@ -159,6 +174,18 @@ impl Watch<'_> {
         }
         Ok(None)
     }
+}
+
+/// Returns the question for a shell that would end with running programs, or with files outside its folder.
+fn question(programs: Option<&str>, files: Option<&str>) -> String {
+    let action = match (programs, files) {
+        (Some(_), Some(_)) => "Stop the programs, discard the files",
+        (Some(_), None) => "Stop them",
+        (None, _) => "Discard them",
+    };
+    let programs = programs.map(|names| format!("tombolo: programs are still running: {names}\n"));
+    let files = files.map(|names| format!("tombolo: files outside /job/work aren't downloaded: {names}\n"));
+    format!("{}{}{action}, and end the shell?", programs.unwrap_or_default(), files.unwrap_or_default())
 }
 
 const fn size(columns: u16, rows: u16) -> Winsize {

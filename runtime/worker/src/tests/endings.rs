@@ -71,7 +71,7 @@ fn interrupted_task_hands_over_its_work_and_can_run_again() {
     assert!(outcome.details.is_interrupted);
     assert!(outcome.end.failure == Some(Cause::Lost));
     assert_eq!(found, files(&[("stdout", "ready\n"), ("files/out/model", "best\n")]));
-    let mut saved = files_in(&worker.fetch(outcome.details.checkpoint.unwrap().0, 0));
+    let mut saved = files_in(&worker.checkpoint(outcome.details.checkpoint.unwrap().0));
     saved.remove(".task-changes");
     assert_eq!(
         saved,
@@ -95,12 +95,17 @@ fn file_that_a_signal_has_cut_does_not_become_a_checkpoint() {
     let worker = Worker::start("true");
     let model = worker.shared.path("checkpoint/model");
     fs::write(&model, "half").unwrap();
-    let last = |open, killed| checkpoints::last(&worker.shared, &process::Cut { open, killed }, None);
+    let last = |open, killed| {
+        let cut = Some(process::Cut { open, killed });
+        let ended = process::Ended { failure: Some(Cause::Lost), cut, ..process::Ended::default() };
+        checkpoints::last::pack(&worker.shared, &ended, None, Span::default()).checkpoint
+    };
     let known = family::OpenFiles { known: [model].into(), ..family::OpenFiles::default() };
     let unknown = family::OpenFiles { has_unknown: true, ..family::OpenFiles::default() };
     for open in [known, unknown] {
-        assert!(last(open.clone(), family::OpenFiles::default()).unwrap().is_some());
-        assert!(last(open.clone(), open).unwrap_err().to_string().contains("model"));
+        assert!(last(open.clone(), family::OpenFiles::default()).is_some());
+        assert!(last(open.clone(), open).is_none());
+        assert!(worker.shared.state.lock().saved.warning.clone().unwrap().contains("model"));
     }
 }
 
@@ -158,9 +163,12 @@ fn program_can_print_through_a_pipe_while_it_saves() {
 
 #[test]
 fn error_while_saving_does_not_replace_the_checkpoint() {
-    let worker = Worker::start(": >$TOMBOLO_CHECKPOINT/model; exit 1");
+    let script = "cd $TOMBOLO_CHECKPOINT; echo 1 >model; until [ -e ../go ]; do sleep 0.1; done; : >model; exit 1";
+    let worker = Worker::start(script);
     let (mut borrower, _) = worker.connect(brief(&[]));
     borrower.plan(&[1], Share::default());
+    borrower.report(|report| matches!(report, Report::Checkpoint { .. }).then_some(()));
+    fs::write(worker.shared.path("go"), "").unwrap();
     assert_eq!(borrower.result().0.details.checkpoint, None);
 }
 

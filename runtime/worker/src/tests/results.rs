@@ -66,7 +66,7 @@ fn result_can_have_more_files_than_an_input() {
     let paths = names.iter().flat_map(|one| names.iter().map(move |other| format!("{one}/{other}/a")));
     let written = folder::Written { files: paths.map(|path| (path.into(), false)).collect(), ..Default::default() };
     assert!(written.files.len() > archive::MAX_FILES);
-    let outcome = result::pack(run("echo", brief(&[])).1, &written, volume.path(), 1 << 20).unwrap();
+    let outcome = result::pack(run("echo", brief(&[])).1, &written, volume.path(), 1 << 20, &BTreeMap::new()).unwrap();
     let entries = tree::tar_file::members(&volume.path().join(format!("results/{}", outcome.run))).unwrap();
     assert_eq!((outcome.end.failure, entries.len()), (None, written.files.len()));
 }

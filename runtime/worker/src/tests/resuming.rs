@@ -17,7 +17,7 @@ fn interrupt(folder: TempDir, script: &str, brief: Brief) -> (BTreeMap<String, S
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
     let (outcome, files) = borrower.result();
-    (files, worker.fetch(outcome.details.checkpoint.unwrap().0, 0))
+    (files, worker.checkpoint(outcome.details.checkpoint.unwrap().0))
 }
 
 fn resumed_result(
@@ -101,20 +101,11 @@ fn input_that_a_retry_has_changed_wins() {
 }
 
 #[test]
-fn large_scratch_files_stay_behind_with_a_warning() {
-    for (change, expected, note) in [
-        ("true", "zip\na\n", "fresh copy"),
-        ("rm zip", "zip\n", "started over"),
-        ("echo >zip", "zip\n", "started over"),
-    ] {
-        let input = || with_files(&[("zip", "")]);
-        let (before, checkpoint) = interrupt(input(), &format!("truncate -s 300M data; {change}"), brief(&["x.txt"]));
-        assert!(before["stderr"].contains("--setup"));
-        assert!(checkpoint.len() < 1 << 20);
-        let (found, notes) = resume(input(), "ls; ls $TOMBOLO_CHECKPOINT", brief(&["x.txt"]), &checkpoint);
-        assert!(found == expected, "{found} {notes}");
-        assert!(notes.contains(note), "{found} {notes}");
-    }
+fn large_scratch_files_are_part_of_a_checkpoint() {
+    let input = || with_files(&[("zip", "")]);
+    let (_, checkpoint) = interrupt(input(), "seq 400000 >data; rm zip", brief(&["x.txt"]));
+    let (found, _) = resume(input(), "ls; wc -l <data", brief(&["x.txt"]), &checkpoint);
+    assert_eq!(found, "data\n400000\n");
 }
 
 #[test]
@@ -123,7 +114,7 @@ fn checkpoint_of_a_busy_task_shows_one_moment() {
     let (mut borrower, _) = worker.connect(brief(&["none.txt"]));
     borrower.plan(&[1], Share::default());
     let id = borrower.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
-    let found = files_in(&worker.fetch(id, 0));
+    let found = files_in(&worker.checkpoint(id));
     worker.shared.change(state::State::leave);
     borrower.result();
     assert!(found[".task-scratch/a"].len().abs_diff(found[".task-scratch/z"].len()) <= 1);
@@ -164,7 +155,7 @@ fn resumed_task_replaces_only_the_input_that_it_has_seen() {
         }
         worker.shared.change(state::State::leave);
         let outcome = borrower.result().0;
-        (replaced_in(&worker.fetch(outcome.run, 0)), worker.fetch(outcome.details.checkpoint.unwrap().0, 0))
+        (replaced_in(&worker.fetch(outcome.run, 0)), worker.checkpoint(outcome.details.checkpoint.unwrap().0))
     };
     let (_, first) = interrupt(input("old"), "echo 1 | tee -a out log", brief());
     assert_eq!(resumed("old", &first).0, versions(&[("out", "old"), ("log", "same")]));
@@ -208,16 +199,16 @@ fn resumed_task_continues_its_output_from_the_checkpoint() {
     let (mut borrower, _) = worker.connect(brief());
     borrower.plan(&[1], Share::default());
     let id = borrower.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
-    let periodic = worker.fetch(id, 0);
+    let periodic = worker.checkpoint(id);
     worker.shared.change(state::State::leave);
     let outcome = borrower.result().0;
     let before = files_in(&worker.fetch(outcome.run, 0));
-    for checkpoint in [periodic, worker.fetch(outcome.details.checkpoint.unwrap().0, 0)] {
+    for checkpoint in [periodic, worker.checkpoint(outcome.details.checkpoint.unwrap().0)] {
         let (outcome, found) =
             resumed_result(with_files(&[]), "ls -A $TOMBOLO_CHECKPOINT; echo late >&2", brief(), &checkpoint);
         assert!(found["stdout"] == format!("{}a\n", before["stdout"]));
         assert!(outcome.details.has_whole_output);
-        assert_eq!(found["stderr"], "setup\nearly\nlate\n");
+        assert_eq!(found["stderr"], format!("setup\nearly\n{RESUMING}late\n"));
     }
 }
 

@@ -28,7 +28,7 @@ fn greeting(checkpoint: &[u8]) -> String {
 fn checkpoint_with(name: &str, worker: &Worker, borrower: &mut Borrower) -> Vec<u8> {
     loop {
         let id = borrower.report(|report| if let Report::Checkpoint { id, .. } = report { Some(id) } else { None });
-        let bytes = worker.fetch(id, 0);
+        let bytes = worker.checkpoint(id);
         write(&mut borrower.0, &Order::Remove(vec![id])).unwrap();
         if files_in(&bytes).contains_key(&format!(".task-outputs/{name}")) {
             return bytes;
@@ -41,7 +41,7 @@ fn assert_resumes(checkpoint: &[u8]) {
     let (worker, mut borrower) = open("ls deleted 2>/dev/null; printf new >later", Some(checkpoint));
     let result = worker.fetch(borrower.result().0.run, 0);
     let mut found = files_in(&result);
-    found.retain(|name, _| !name.starts_with("files/data/"));
+    found.retain(|name, _| !name.starts_with("files/data/") && name != "stderr");
     let expected = [("files/edited", "new"), ("files/later", "new"), ("files/.git/HEAD", "new"), ("stdout", "done\n")];
     assert_eq!(found, files(&expected));
     assert_eq!(replaced_in(&result), versions(&[("edited", "old"), ("later", "old")]));
@@ -79,7 +79,7 @@ fn next_worker_hands_over_the_folder_of_a_killed_one() {
     killed.shared.change(|state| state.halt(process::Halt::Cancel));
     assert!(outcome.details.is_interrupted);
     assert_eq!(found, files(&[("files/edited", "new"), ("files/.git/HEAD", "new"), ("stdout", "done\n")]));
-    let checkpoint = worker.fetch(outcome.details.checkpoint.unwrap().0, 0);
+    let checkpoint = worker.checkpoint(outcome.details.checkpoint.unwrap().0);
     assert!(greeting(&checkpoint).contains("with its files"));
     assert_resumes(&checkpoint);
 }

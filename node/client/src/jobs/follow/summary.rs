@@ -15,7 +15,9 @@ impl<V: View> Follower<V> {
         let has_all = self.tasks().ended && self.plan.selection.ranges.is_empty() && self.ensure_complete().is_ok();
         let notes = match (&self.unpacker.writer, self.unpacker.unfetched) {
             (Some(writer), _) if writer.table.is_empty() && !self.plan.waits && self.unreadable.is_empty() => {
-                ["there are no results to write".to_owned()].into_iter().chain(writer.notes(has_all)).collect()
+                let advice =
+                    if self.tasks().running.is_empty() { "" } else { "; --follow gets the outputs of running tasks" };
+                [format!("there are no results to write{advice}")].into_iter().chain(writer.notes(has_all)).collect()
             }
             (Some(writer), _) => writer.notes(has_all),
             (None, (0, _)) => Vec::new(),
@@ -29,6 +31,32 @@ impl<V: View> Follower<V> {
             }
         };
         notes.iter().for_each(|note| self.view.note(&self.job, note));
+        if !self.plan.removes {
+            self.note_kept();
+        }
+    }
+
+    /// Names the files that only the node has.
+    fn note_kept(&mut self) {
+        let unique = stored::unique_files(&self.checkpoints);
+        let tasks = self.tasks();
+        if unique.files == 0 || !tasks.unfetched || !self.plan.has_summary && !self.plan.writes {
+            return;
+        }
+        let files = stored::describe(&unique);
+        if self.has_checkpoints {
+            self.view.inform(&self.job, &format!("also wrote {files}"));
+        } else {
+            let name = full_name(&self.job);
+            let note =
+                format!("left {files} besides its outputs: run `tombolo job fetch {name} --all` to download them");
+            self.view.note(&self.job, &note);
+        }
+    }
+
+    /// Says how the unfinished tasks can run again.
+    pub fn retry_advice(&self) -> String {
+        stored::retry_advice(&full_name(&self.job), &self.checkpoints)
     }
 
     /// Fails if the command would wait for a job that only starts once the user has retried an earlier one.
@@ -72,6 +100,7 @@ impl<V: View> Follower<V> {
         let tasks = self.tasks();
         let name = full_name(&self.job);
         let stored = stored::parse(self.client.get(stored::route(self.job.id, None)).await)?;
+        let has_checkpoint = stored.checkpoints.iter().any(|checkpoint| checkpoint.resumes);
         // Nobody resumes a shell whose files have been written.
         let reason = if tasks.succeeded + tasks.failed < tasks.count && !tasks.is_shell {
             "it has unfinished tasks"
@@ -85,17 +114,24 @@ impl<V: View> Follower<V> {
             "some of its files were left out"
         } else if self.has_stale_output {
             "you may still need the output of its task's last run"
-        } else if !stored.checkpoints.is_empty() && !tasks.is_shell {
-            "a failed task has a checkpoint"
-        } else if !stored.checkpoints.is_empty() && !self.supersedes_checkpoint().await? {
+        } else if has_checkpoint && !tasks.is_shell {
+            "a task has a checkpoint"
+        } else if has_checkpoint && !self.supersedes_checkpoint().await? {
             &format!("its checkpoint may have more files, which `tombolo job fetch {name} --checkpoint` downloads")
         } else {
             let deleted = self.client.now().delete(routes::delete_intent(self.job.id)).await;
-            return deleted
-                .map(|_| true)
-                .with_context(|| format!("wrote the results of {name}, but cannot remove the job"));
+            deleted.with_context(|| format!("wrote the results of {name}, but cannot remove the job"))?;
+            let unique = stored::unique_files(&stored.checkpoints);
+            if unique.files > 0 && !tasks.is_shell {
+                self.view.note(&self.job, &format!("removed, with {} besides its outputs", stored::describe(&unique)));
+            }
+            return Ok(true);
         };
-        self.view.note(&self.job, &format!("not removed, because {reason}; run `tombolo delete {name}` to remove it"));
+        self.note_kept();
+        self.view.note(
+            &self.job,
+            &format!("not removed, because {reason}; run `tombolo delete {name} --delete-data` to remove it"),
+        );
         Ok(false)
     }
 }

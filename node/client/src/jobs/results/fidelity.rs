@@ -151,6 +151,7 @@ pub(super) fn run_slot(
         out: vec![out.to_owned()],
         setup: None,
         time: None,
+        resumes: false,
         storage: 1 << 30,
         lease: Span::secs(60),
         return_address: None,

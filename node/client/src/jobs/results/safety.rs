@@ -230,9 +230,9 @@ fn check(seed: u64) -> bool {
     let mut destinations = Destinations::new(vec![out.clone()], count > 1);
     destinations.base.clone_from(&project);
     destinations.is_shell = text == shell;
-    // Times must not be all that protects a file, since clocks differ.
-    let began = Time(*[0, u64::MAX].choose(random).unwrap());
-    let writer = Writer::new(destinations, "job".to_owned(), IntentId([1; 16]), count, began);
+    // The history must not be all that protects a file, since the user may fetch on another machine.
+    let history = if random.random() { History::default() } else { History::of_empty(&project) };
+    let writer = Writer::new(destinations, "job".to_owned(), IntentId([1; 16]), count, history);
     let mut unpacker = Unpacker { writer: Some(writer), ..Unpacker::default() };
     for (task, archive) in results {
         assert_eq!(stdout_of(&archive), seen, "the task saw other files than a local run: {case}");

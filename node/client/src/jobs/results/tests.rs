@@ -14,17 +14,15 @@ use tar::{EntryType, Header};
 use super::*;
 use crate::jobs::unpacking::{Unpacker, Uses};
 
-/// A start after all files were written.
-const LATER: Time = Time(u64::MAX);
-
 /// The part of a command that writes the results of a job.
 pub(super) struct Fetch(Unpacker);
 
 impl Fetch {
+    /// Returns one for a job that began before all existing files were written.
     pub(super) fn new(folder: &Path, outs: &str, job: u8, count: u32) -> Self {
         let mut destinations = Destinations::new(outs.split(' ').map(|out| out.parse().unwrap()).collect(), count > 1);
         destinations.base = folder.to_owned();
-        let writer = Writer::new(destinations, "job".to_owned(), IntentId([job; 16]), count, Time(0));
+        let writer = Writer::new(destinations, "job".to_owned(), IntentId([job; 16]), count, History::of_empty(folder));
         Self(Unpacker { writer: Some(writer), ..Unpacker::default() })
     }
 
@@ -42,7 +40,7 @@ impl Fetch {
     /// Returns one for a job that began after all existing files were written.
     fn later(folder: &Path, outs: &str) -> Self {
         let mut fetch = Self::new(folder, outs, 1, 1);
-        fetch.writer().delivery.rules.began = LATER;
+        fetch.writer().delivery.rules.history = History::default();
         fetch
     }
 
@@ -138,11 +136,7 @@ fn hard_links_arrive_and_all_their_names_are_replaced_by_a_later_job() {
     assert!(!folder.join("out/c").exists());
 
     let mut fetch = Fetch::new(folder, "out other", 2, 1);
-    let began = Time((old.ctime() * 1000 + old.ctime_nsec() / 1_000_000 + 1).cast_unsigned());
-    fetch.writer().delivery.rules.began = began;
-    // Moving the first name must change the file's `ctime` to a time after the start.
-    let probe = || tempfile::tempfile_in(folder).unwrap().metadata().unwrap();
-    while !crate::delivery::versions::has_changed_since(&probe(), began) {}
+    fetch.writer().delivery.rules.history = History::default();
     let writer = fetch.write(false, &["out/a=2", "other/b>>out/a"]);
     assert!(writer.delivery.report.beside.is_empty());
     assert_eq!(["out/a", "other/b"].map(|name| read(folder, name)), ["2"; 2]);
@@ -175,12 +169,69 @@ fn success_replaces_the_unedited_files_of_a_stopped_run() {
 fn later_job_replaces_links_and_reports_what_it_has_not_written() {
     let directory = tempfile::tempdir().unwrap();
     let folder = directory.path();
-    Fetch::new(folder, "out plots", 1, 1).write(false, &["out/a=old", "out/latest>a"]);
+    Fetch::new(folder, "out plots", 1, 1).write(false, &["out/a=older", "out/latest>a"]);
     let mut second = Fetch::new(folder, "out plots", 2, 1);
-    second.writer().delivery.rules.began = LATER;
+    second.writer().delivery.rules.history = History::default();
     let notes = second.write(false, &["out/b=new", "out/latest>b", "plots"]).notes(true);
     assert_eq!((&*read(folder, "out/latest"), &*notes[1]), ("new", "no task has written plots"));
     assert!(notes[2].contains("out/a"), "{notes:?}");
+}
+
+#[test]
+fn result_of_another_job_is_no_edit_whatever_the_times() {
+    let directory = tempfile::tempdir().unwrap();
+    let folder = directory.path().join("project");
+    fs::create_dir(&folder).unwrap();
+    let submit = |job: u8| {
+        let mut fetch = Fetch::new(&folder, ".", job, 1);
+        fetch.writer().delivery.rules.history = History::at(directory.path().join(format!("cache/{job}")));
+        fetch.writer().delivery.rules.history.observe([folder.clone()]);
+        fetch
+    };
+    let [first, second, third] = [1, 2, 3].map(submit);
+    first.write(false, &["state=1"]);
+    second.write(false, &["state=22"]);
+    assert_eq!(["state", ".earlier/1/state"].map(|name| read(&folder, name)), ["22", "1"]);
+
+    fs::write(folder.join("state"), "mine").unwrap();
+    fs::File::open(folder.join("state")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    third.write(false, &["state=333"]);
+    assert_eq!(["state", "state.job"].map(|name| read(&folder, name)), ["mine", "333"]);
+}
+
+#[test]
+fn edited_table_is_moved_aside_and_an_unedited_one_is_not() {
+    let directory = tempfile::tempdir().unwrap();
+    let folder = directory.path();
+    let write = |has_failed| Fetch::new(folder, "out", 1, 2).write(has_failed, &["out/a=1"]).remarks.aside;
+    write(true);
+    assert!(write(false).is_empty());
+    let edited = read(folder, "out/tasks.tsv") + "# use this one\n";
+    fs::write(folder.join("out/tasks.tsv"), &edited).unwrap();
+    write(false);
+    assert_eq!(read(folder, "out/.earlier/1/tasks.tsv"), edited);
+}
+
+#[test]
+fn task_that_was_staged_before_another_job_took_the_folder_is_not_written() {
+    let directory = tempfile::tempdir().unwrap();
+    let result = TaskResult { task: 2, ..TaskResult::default() };
+    let mut loser = Fetch::new(directory.path(), "out", 1, 2);
+    loser.writer().begin().unwrap();
+    let uses = Uses { streams: [false; 2], files: true };
+    loser.0.unpack(&result, uses, false, &*archive(&["out/r=loser"]), |_, _| Ok(())).unwrap();
+    Fetch::new(directory.path(), "out", 2, 2).write(false, &["out/r=winner"]);
+    loser.writer().finish(&result).unwrap_err();
+    assert!(!directory.path().join("out/2").exists());
+}
+
+#[test]
+fn log_of_an_unfinished_run_grows_in_place() {
+    let directory = tempfile::tempdir().unwrap();
+    Fetch::new(directory.path(), "out", 1, 1).write(true, &["out/log=1"]);
+    let open = fs::File::open(directory.path().join("out/log")).unwrap();
+    Fetch::new(directory.path(), "out", 1, 1).write(false, &["out/log=12"]);
+    assert_eq!(io::read_to_string(open).unwrap(), "12");
 }
 
 #[test]

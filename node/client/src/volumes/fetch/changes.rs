@@ -2,7 +2,7 @@
 //!
 //! The *base* of a file is the last version that both sides had: the one that came home, or else the one that was sent. A file of
 //! the user is only replaced or removed if it still is that version. One that has no base, such as a cache that stayed at home, moves
-//! to the earlier versions, unless the user has changed it since the volume was created.
+//! to the earlier versions, unless the user has changed it since the workload was submitted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +24,7 @@ use pod_files::merge::{Fetched, RECORD, Record, digest_of_record, digest_of_syml
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    delivery::{Delivery, cannot_write, list, versions},
+    delivery::{Delivery, cannot_write, history::Batch, list, versions},
     text::count,
 };
 
@@ -297,6 +297,7 @@ impl Home {
             _ => Ok(()),
         })?;
         delivery.finish(false)?;
+        delivery.rules.history.note_written(Batch::Other, std::mem::take(&mut delivery.placed));
         let folder = File::open(&self.path).ok().filter(|_| !wanted.is_empty());
         Ok(folder.map_or(Ok(()), |folder| system::files::sync_file_system(&folder))?)
     }

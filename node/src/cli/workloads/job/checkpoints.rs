@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use client::{
-    jobs::{Selection, stored, write_checkpoints},
+    jobs::{self, Selection, stored},
     routes,
 };
 use daemon::api::schema::{Checkpoint, Intent, StoredResults};
@@ -20,8 +20,20 @@ const LISTED: usize = 20;
 
 /// Returns the lines for `job show`.
 pub(super) fn details(job: &str, checkpoints: &[Checkpoint]) -> Vec<String> {
-    let line =
-        |checkpoint: &Checkpoint| format!("  {job}/{} has a checkpoint ({})", checkpoint.task, describe(checkpoint));
+    let line = |checkpoint: &Checkpoint| {
+        let task = format!("{job}/{}", checkpoint.task);
+        if checkpoint.succeeded {
+            let files = stored::describe(&checkpoint.unique);
+            format!("  {task} has left {files} besides its outputs, which `tombolo job fetch {job} --all` downloads")
+        } else if checkpoint.resumes {
+            format!("  {task} has a checkpoint ({})", describe(checkpoint))
+        } else {
+            let kept = describe(checkpoint);
+            format!(
+                "  {task} starts over when it runs again, but `tombolo job retry {job} --resume` continues from its files ({kept})"
+            )
+        }
+    };
     let more = (checkpoints.len() > LISTED).then(|| format!("  {} more with a checkpoint", checkpoints.len() - LISTED));
     checkpoints.iter().take(LISTED).map(line).chain(more).collect()
 }
@@ -40,11 +52,11 @@ pub(super) async fn fetch(global: &Global, selection: Selection) -> anyhow::Resu
     checkpoints.retain(|checkpoint| selection.has(checkpoint.task));
     anyhow::ensure!(
         !checkpoints.is_empty(),
-        "no checkpoint found for {name}: tasks save checkpoints in $TOMBOLO_CHECKPOINT, and a checkpoint is removed \
-         when its task succeeds"
+        "no checkpoint found for {name}: a task has one if it saves files in $TOMBOLO_CHECKPOINT, has --resume, or leaves \
+         files besides its outputs"
     );
     let on_written = |checkpoint: &Checkpoint, folder: &Path| {
         note(&job.name, &format!("wrote {} ({})", folder.display(), describe(checkpoint)));
     };
-    write_checkpoints(&client, &job, &checkpoints, on_written).await
+    jobs::checkpoints::write(&client, &job, &checkpoints, on_written).await
 }

@@ -75,9 +75,12 @@ pub(super) fn run(global: &Global, plan: Follow, interrupt: Interrupt) -> LocalB
         if stops {
             global.client()?.post_empty(stop.clone()).await?;
             if has_reader && follow_stop(&mut follower, Signals::watch(interrupt, global.client()?, stop)?).await? {
-                terminal::eprint_line(&format!("{name}: stopped; run `tombolo job retry {name}` to resume it"));
+                terminal::eprint_line(&format!("{name}: stopped; run {}", follower.retry_advice()));
             } else {
-                terminal::eprint_line(&format!("{name}: stopped; {}", stop::next_steps(&name)));
+                terminal::eprint_line(&format!(
+                    "{name}: stopped; {}",
+                    stop::next_steps(&name, &format!("`tombolo job retry {name}` to run its unfinished tasks"))
+                ));
             }
         } else {
             terminal::eprint_line(&format!("{name}: still running; run `tombolo job attach {name}` to follow it"));

@@ -1,7 +1,5 @@
 //! `tombolo job retry`: runs the tasks that haven't succeeded, optionally with new files or limits.
 
-use std::path::Path;
-
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use client::{
@@ -9,19 +7,20 @@ use client::{
     jobs::{
         Selection,
         follow::{Follow, count_results},
-        packing::Input,
-        record, scattering, stored,
+        record,
+        retry::{self, NewInput},
+        stored,
     },
     routes,
 };
-use daemon::api::schema::{Intent, JobOrigin, RecordBody, RetryBody};
+use daemon::api::schema::{Intent, RecordBody, RetryBody};
 use kernel::{Quantity, Span};
 use orchestrator::intent::LocalBuild;
 
 use super::{amounts, follow, interrupts::Interrupt, preview::note, sources::SourceArgs};
 use crate::{
     cli::{Global, arguments::complete, workloads::options::LoginArgs},
-    terminal::{self, Console},
+    terminal,
 };
 
 #[derive(Debug, Args)]
@@ -44,6 +43,9 @@ pub(crate) struct RetryArgs {
     /// A new limit for the disk space, including the working folder
     #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
     disk: Option<Quantity>,
+    /// Let the tasks continue in the working folders that they have left, now and whenever they run again
+    #[arg(long, conflicts_with = "from_start")]
+    resume: bool,
     /// Delete the checkpoints instead of resuming from them
     #[arg(long)]
     from_start: bool,
@@ -63,11 +65,11 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let job: Intent = client.read(routes::intent(name)).await?;
     let id = job.id.to_string();
     let client = Keeper::of(job.lab.clone()).client(&client);
-    let tasks = job.tasks.with_context(|| format!("{name} has no tasks to retry"))?;
-    let out: Vec<_> = tasks.out.iter().filter(|_| tasks.is_sweep).filter_map(|out| out.parse().ok()).collect();
-    let mut listing = args.sources.parsed().list(Path::new(""), &out, &Console)?;
+    let tasks = job.tasks.clone().with_context(|| format!("{name} has no tasks to retry"))?;
+    let sources = args.sources.parsed();
+    let listing = retry::list(&client, &tasks, &sources)?;
     ensure!(
-        listing.is_none() || tasks.ended,
+        listing.is_none() || tasks.ended || tasks.waiting,
         "cannot change the files of {name} while it is running: run `tombolo job stop {name}` first"
     );
     ensure!(
@@ -75,27 +77,18 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         "--in replaces the whole working folder of {name}, so you must list all of its sources again: --in {}",
         Vec::from_iter(tasks.sources.iter().map(|source| worker::command::quoted(source))).join(" --in ")
     );
-    let checkpoints = stored::parse(client.get(stored::route(&id, None)).await)?.checkpoints;
-    let mut scattered = Vec::new();
-    if let Some(listing) = &mut listing {
-        let paths = scattering::paths_of(&client, &id).await?;
-        if !paths.is_empty() {
-            scattered = scattering::take(listing, &paths)?;
-            if let Some(text) = scattering::missing(&scattered, &paths) {
-                note(name, &text);
-            }
-        }
-    }
-    let input = Input { listing, scattered, ..Input::default() };
+    let mut checkpoints = stored::parse(client.get(stored::route(&id, None)).await)?.checkpoints;
+    checkpoints.retain(|checkpoint| !checkpoint.succeeded && !args.from_start);
     let mut version = None;
     let mut reference = None;
-    if input.listing.is_some() {
-        input.announce(&client, name, "sending");
-        let recorded = client.read(routes::record(&id)).await?.status.origin;
-        let mut origin = recorded.unwrap_or_else(|| JobOrigin { salt: record::new_salt(), ..JobOrigin::default() });
-        let uploaded = input.upload(&client, name, Path::new(""), &args.sources.parsed(), &mut origin).await?;
-        version = Some(uploaded.version);
-        reference = uploaded.reference;
+    if let Some(listing) = listing {
+        let input = NewInput::upload(&client, &job, &sources, listing).await?;
+        // Once this job has succeeded, it would be too late.
+        if tasks.succeeded < tasks.count {
+            input.share(&client, job.id, sources.follow_links).await?;
+        }
+        version = Some(input.version);
+        reference = input.reference;
     }
     let mut body = RetryBody {
         input: reference,
@@ -104,11 +97,13 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         time: args.time,
         storage: args.disk,
         from_start: args.from_start,
+        resume: args.resume,
         ..RetryBody::default()
     };
     args.logins.parsed().refresh(&client, &tasks, &mut body).await;
     let printed = count_results(&client, &id).await?;
     let response = client.post(routes::retry_job(&id), &body).await?;
+    retry::observe(job.id, &tasks);
     if let Some(input) = version {
         record::send(&client, job.id, name, &RecordBody { origin: None, input }).await;
         note(name, "retrying with the new copy of the input; tasks that have succeeded keep their results");
@@ -126,8 +121,10 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
             "retrying with the image as it was when the job was submitted; start a new job to use a rebuilt one",
         );
     }
-    if !checkpoints.is_empty() && !args.from_start {
+    if checkpoints.iter().any(|checkpoint| checkpoint.resumes || args.resume) {
         note(name, "resuming from checkpoints; to start over, stop the job and retry it with --from-start");
+    } else if args.resume {
+        note(name, "no task has left any files, so each starts from the beginning");
     }
     if args.detach {
         return Ok(terminal::print_line(&if global.json() { response.to_string() } else { args.name })?);

@@ -36,7 +36,7 @@ use crate::{
 
 /// The headings of the help, each with the ids of its options. All others are main options.
 const HEADINGS: [(&str, &[&str]); 4] = [
-    ("Files", &["out_file", "mount", "after", "stdin", "follow_links", "rm"]),
+    ("Files", &["out_file", "mount", "resume", "after", "after_any", "stdin", "follow_links", "rm"]),
     ("Sweeps", &["at_once", "retries", "max_failures", "keep_order", "scatter", "shared_folder"]),
     ("Software", &["setup", "no_packages", "env_file", "use_entrypoint", "no_local_images", "with_registry_auth"]),
     ("Placement and network", &["place", "max_price", "priority", "wait", "away", "here", "reach", "port"]),
@@ -104,10 +104,17 @@ pub(crate) struct RunArgs {
     /// (/models=library.internal/smollm2:1), or further packages, which aren't activated (/opt/tools=packages:tools.yml)
     #[arg(long, value_name = "DIR=SOURCE")]
     mount: Vec<Mount>,
+    /// Save the working folder while a task runs, and let the task continue in it when it runs again, as with `sbatch
+    /// --requeue`. The program must be able to pick up the files that it has written
+    #[arg(long)]
+    resume: bool,
     /// Start once this job has succeeded, with its results in the working folder; repeat the option to wait for
     /// several jobs
     #[arg(long, value_name = "NAME", add = complete::intents())]
     after: Vec<String>,
+    /// Like --after, but start once this job has ended, even if it has failed or was stopped
+    #[arg(long, value_name = "NAME", add = complete::intents())]
+    after_any: Vec<String>,
     /// Read all of standard input before the job starts, and give each task a copy
     #[arg(long)]
     stdin: bool,
@@ -254,6 +261,8 @@ impl RunArgs {
             sources: self.sources.parsed(),
             mounts: self.mount.clone(),
             after: self.after.clone(),
+            after_any: self.after_any.clone(),
+            resume: self.resume,
             stdin: self.stdin,
             out: [&*self.out, &self.out_file].concat(),
             each: self.each.clone(),
@@ -284,7 +293,10 @@ impl RunArgs {
             self.each.is_empty() && self.tasks.is_none() && !self.stdin && !self.use_entrypoint && self.retries == 0,
             "a shell is a single task: for --each, --tasks, --stdin, --retries and --use-entrypoint, use `tombolo job run`"
         );
-        ensure!(self.after.is_empty(), "a shell can't wait for a job: run `tombolo job attach` first");
+        ensure!(
+            self.after.is_empty() && self.after_any.is_empty(),
+            "a shell can't wait for a job: run `tombolo job attach` first"
+        );
         // The files go back to where they came from, wherever the user attaches.
         let mut shared = None;
         if !self.sources.paths.is_empty() {
@@ -293,6 +305,8 @@ impl RunArgs {
             shared = Some(home.to_str().context("the folder's path is not valid UTF-8: rename it")?.to_owned());
         }
         self.out.push(Out { path: ".".to_owned(), shared, kind: OutKind::Any });
+        // A shell makes its checkpoints by itself.
+        self.resume = false;
         self.shell = Some(Shell { idle, brings_tools });
         Ok(self)
     }

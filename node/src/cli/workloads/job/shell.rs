@@ -48,8 +48,10 @@ use crate::{
 /// The pause between two attempts to attach.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The options of `job run` that make no sense for a single task with a terminal.
-const HIDDEN_OPTIONS: [&str; 12] = [
+const HIDDEN_OPTIONS: [&str; 14] = [
     "after",
+    "after_any",
+    "resume",
     "each",
     "scatter",
     "tasks",

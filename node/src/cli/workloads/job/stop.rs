@@ -1,6 +1,6 @@
 //! `tombolo job stop`.
 
-use client::{PatientClient, names, read, routes, wait};
+use client::{PatientClient, jobs::stored, names, read, routes, wait};
 use daemon::api::schema::{Intent, Submitted};
 use rear_proto::tasks::STOP_GRACE;
 
@@ -19,7 +19,13 @@ pub(super) async fn stop(global: &Global, name: &str, detaches: bool) -> anyhow:
     let mut told = None;
     let text = wait::until(async || {
         let job: Intent = client.read(routes::intent(id)).await?;
-        let Some(waiting) = waiting(&job) else { return Ok(Some(format!("stopped {name}: {}", next_steps(&name)))) };
+        let Some(waiting) = waiting(&job) else {
+            let checkpoints = stored::parse(client.get(stored::route(id, None)).await)?.checkpoints;
+            return Ok(Some(format!(
+                "stopped {name}: {}",
+                next_steps(&name, &stored::retry_advice(&name, &checkpoints))
+            )));
+        };
         if detaches {
             return Ok(Some(format!("stopping {name}: run `tombolo job wait {name}` to wait for its results")));
         }
@@ -46,6 +52,6 @@ pub(super) fn waiting(job: &Intent) -> Option<String> {
     Some(format!("waiting {what} (press Ctrl-C to stop waiting)"))
 }
 
-pub(super) fn next_steps(name: &str) -> String {
-    format!("run `tombolo job fetch {name}` to get its files, or `tombolo job retry {name}` to resume it")
+pub(super) fn next_steps(name: &str, retry: &str) -> String {
+    format!("run `tombolo job fetch {name}` to get its files, or {retry}")
 }

@@ -128,3 +128,19 @@ fn job_cannot_wait_for_a_job_of_another_user_or_for_itself() {
     batch.handle(Input::Update { ticket: Ticket(2), id: ID, intent });
     assert!(batch.is_refused());
 }
+
+#[test]
+fn failure_only_holds_up_the_jobs_that_need_a_success() {
+    let mut batch = Batch::new("count: 1");
+    batch.submit_after(SECOND, "second", ID);
+    let mut summary = batch.later_job("summary", ID);
+    summary.worker_mut().unwrap().may_fail = vec![ID];
+    batch.handle(Input::Submit { ticket: Ticket(2), id: THIRD, intent: summary, contract: None });
+    assert_eq!(batch.reason_of(THIRD), "waiting for test to end");
+    assert_eq!(batch.gathers(THIRD), None);
+
+    batch.connect(0);
+    batch.end(0, (1, 1), 1);
+    assert_eq!(batch.gathers(THIRD), Some(&[ID][..]));
+    assert!(batch.is_blocked(SECOND));
+}

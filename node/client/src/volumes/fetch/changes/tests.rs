@@ -3,7 +3,7 @@
 
 use std::os::unix::fs::symlink;
 
-use kernel::{IntentId, Time};
+use kernel::IntentId;
 use pod_files::{
     Owner,
     merge::{FETCHED, InlineFile, Seed},
@@ -74,7 +74,11 @@ impl Mount {
         archive.append_dir_all(".", self.path("volume")).unwrap();
         let archive = archive.into_inner().unwrap();
         let home = Home { path: self.path("home"), is_file: false, is_outdated: false };
-        let mut delivery = Delivery::new("app".into(), IntentId([1; 16]), Time::default());
+        let mut delivery = Delivery::new(
+            "app".into(),
+            IntentId([1; 16]),
+            crate::delivery::history::History::of_empty(&self.path("home")),
+        );
         home.apply(|_| Ok(&*archive), &mut self.known, &mut delivery).unwrap();
         self.files("home")
     }
