@@ -36,6 +36,7 @@ mod interconnect;
 mod job_after;
 mod job_command;
 mod job_endings;
+mod job_histories;
 mod job_records;
 mod job_results;
 mod job_scripts;
