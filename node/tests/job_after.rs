@@ -124,3 +124,17 @@ async fn a_changed_input_only_sends_its_changes_and_keeps_its_permissions() {
     assert_eq!(command(&lab, "job logs second").await.stdout.trim_end(), "genome\n640\nedit");
     assert!(traffic(&lab.pair.borrower).await - sent < 1e6);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fetching_an_earlier_step_leaves_the_files_of_a_later_one_in_place() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    submit(&lab, "--name first --out run", "echo 1 >run/state; exit 1").await;
+    submit(&lab, "--name second --after-any first --out run", "echo 2 >>run/state").await;
+    submit(&lab, "--name third --after second --out run", "echo 3 >>run/state").await;
+    assert_eq!(command(&lab, "job wait third").await.code, Some(0));
+    command(&lab, "job fetch third").await;
+    let refusal = command(&lab, "delete first second third").await.stderr;
+    assert!(refusal.contains("fetch first") && refusal.contains("fetch second"), "{refusal}");
+    command(&lab, "job fetch first").await;
+    assert_eq!(["run/state", "run/state.first"].map(|file| lab.read(file)), ["1\n2\n3\n", "1\n"]);
+}

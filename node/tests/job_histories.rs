@@ -21,13 +21,14 @@ use crate::{
 
 const CASES: u64 = 3;
 const JOBS: usize = 3;
-/// `<n>` is a name for the step, and `<a>` and `<b>` are files. Running a step twice, or leaving one out, changes the result.
-const STEPS: [&str; 6] = [
+/// `<j>` names the job, `<n>` the step, and `<a>` and `<b>` files. Running a step twice, or leaving one out, changes the result.
+const STEPS: [&str; 7] = [
     "echo <n> >>results/<a>",
     "echo <n> >results/<a>",
     "echo <n> $(cat results/* 2>/dev/null | busybox cksum) >>results/<a>",
     "echo <n> >>notes; cat notes >>results/<a>",
     "echo <n> >>results/<a>; busybox cp results/<a> copy; busybox rm results/<a>; cat copy >>results/<b>",
+    "busybox rm -f results/<j>.*; echo <n> >results/<n>",
     "busybox seq 40000 >>results/<a>",
 ];
 const FILES: [&str; 3] = ["log", "model", "scores"];
@@ -55,7 +56,11 @@ impl Job {
         let mut interruptions = Vec::new();
         for number in 0..random.random_range(2..5) {
             let [step, a, b] = [&STEPS[..], &FILES, &FILES].map(|choices| *choices.choose(random).unwrap());
-            let step = step.replace("<a>", a).replace("<b>", b).replace("<n>", &format!("{name}.{number}"));
+            let step = step
+                .replace("<j>", &name)
+                .replace("<a>", a)
+                .replace("<b>", b)
+                .replace("<n>", &format!("{name}.{number}"));
             let time = TIMES.choose(random).unwrap();
             let interruption =
                 *[None, None, Some(Interruption::Error), Some(Interruption::Stop)].choose(random).unwrap();

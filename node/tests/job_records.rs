@@ -229,7 +229,7 @@ async fn record_has_the_results_of_an_earlier_job_instead_of_stale_copies() {
     let output = job(&lab, "rerun shown.json").await;
     assert_eq!((output.code, &*output.stdout), (Some(0), "fresh\n"), "{output:?}");
 
-    finish(lab.program(&["delete", "--wait", earlier.as_str().unwrap()])).await;
+    finish(lab.program(&["delete", "--wait", "--delete-data", earlier.as_str().unwrap()])).await;
     assert_refused(&job(&lab, "rerun shown.json").await, &["new.txt has changed"]);
     lab.write("new.txt", "fresh\n");
     let output = job(&lab, "rerun shown.json").await;

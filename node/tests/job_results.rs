@@ -168,16 +168,40 @@ async fn download_of_a_single_task_has_what_fetch_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn files_beside_the_outputs_are_named_and_survive_a_delete_until_they_are_fetched() {
     let Some(lab) = Lab::new(SETTINGS).await else { return };
-    let script = "echo 1 >results/score; echo 2 >model; echo 3 >$TOMBOLO_CHECKPOINT/state";
-    let output = finish(lab.run("--out results", script)).await;
+    let script = "echo 1 >results/score; echo 2 >model; echo 3 | busybox tee edited sent >$TOMBOLO_CHECKPOINT/state";
+    lab.write("edited", "old\n");
+    lab.write("sent", "old\n");
+    let output = finish(lab.run("--in . --out results", script)).await;
     assert!(output.stderr.contains("model") && output.stderr.contains("--all"), "{output:?}");
     assert!(!lab.folder.join("model").exists());
     let refusal = finish(lab.program(&["delete", "batch"])).await;
     assert!(refusal.code != Some(0) && refusal.stderr.contains("--delete-data"), "{refusal:?}");
 
+    lab.write("edited", "the user's\n");
     finish(lab.program(&["job", "fetch", "--all", "batch"])).await;
     assert_eq!(["model", "checkpoints/batch/1/state"].map(|file| lab.read(file)), ["2\n", "3\n"]);
+    assert_eq!(["sent", "edited", "edited.batch"].map(|file| lab.read(file)), ["3\n", "the user's\n", "3\n"]);
     lab.pair.borrower.expect(&["delete", "batch"]).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resumed_task_removes_the_outputs_that_it_deletes_and_refuses_edits_that_it_would_ignore() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let script = "cd results; [ -e early ] || { echo 1 | busybox tee early >log; exit 3; }; busybox mv early late";
+    assert_eq!(finish(lab.run("--resume --out results", script)).await.code, Some(3));
+    lab.write("results/log", "edited\n");
+    let refusal = finish(lab.program(&["job", "retry", "batch", "--in", "."])).await;
+    assert!(refusal.stderr.contains("you have changed results/log"), "{refusal:?}");
+    assert_eq!(finish(lab.program(&["job", "retry", "batch"])).await.code, Some(0));
+    assert_eq!((lab.folder.join("results/early").exists(), &*lab.read("results/late")), (false, "1\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn second_fetch_does_not_bring_back_a_failed_attempt() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    finish(lab.run("--tasks 2 --retries 1 --out results", "echo 1 >results/a; [ $TOMBOLO_ATTEMPT = 2 ]")).await;
+    assert_eq!(finish(lab.program(&["job", "fetch", "batch"])).await.code, Some(0));
+    assert_eq!((lab.folder.join("results/failed").exists(), &*lab.read("results/2/a")), (false, "1\n"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -75,6 +75,7 @@ impl From<Entry> for TaskResult {
             archive: outcome.archive.map(|archive| ResultArchive { digest: archive.digest, size: archive.size, data }),
             interrupted: details.is_interrupted,
             resumable: details.is_resumable,
+            resumed: details.has_resumed,
             whole_output: details.has_whole_output,
             incomplete: details.is_incomplete,
             peak_memory: details.peak_memory,

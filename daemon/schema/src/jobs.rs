@@ -199,6 +199,9 @@ pub struct TaskResult {
     /// Whether the task's next run continues from a checkpoint.
     #[serde(default)]
     pub resumable: bool,
+    /// Whether this run has continued from a checkpoint.
+    #[serde(default)]
+    pub resumed: bool,
     /// Whether the output is known to go back to the start of the task. Results stored by Tombolo 0.3 lack what a
     /// resumed task had printed before its checkpoint.
     pub whole_output: bool,

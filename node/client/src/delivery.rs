@@ -5,12 +5,14 @@
 //!
 //! | file | purpose |
 //! |---|---|
+//! | `databases.rs` | SQLite's journals |
 //! | `history.rs` | tells the user's edits from older files, and from those that Tombolo has written |
 //! | `lock.rs` | keeps two commands from writing at once |
 //! | `repositories.rs` | the commits of a repository that is set aside |
 //! | `staging.rs` | temporary folders |
 //! | `versions.rs` | decides which of two versions gets a name; keeps earlier ones |
 
+mod databases;
 pub(crate) mod history;
 pub(crate) mod lock;
 mod repositories;
@@ -282,6 +284,9 @@ impl Delivery {
             // If that fails, this is no repository, but its files still come home.
             self.report.steps.extend(steps.ok().filter(|steps| !steps.is_empty()));
         }
+        if is_provisional {
+            tree.apply_logs();
+        }
         for (name, _) in tree.entries.iter().filter(|(_, (_, attributes))| is_provisional && attributes.is_none()) {
             self.report.lacks_attributes |= versions::mark_provisional(&tree.path.join(name), self.rules.id).is_err();
         }
@@ -339,10 +344,10 @@ impl Delivery {
         let path = merge.folder.join(&to);
         // SQLite would apply the journals of the old database to the new one.
         for journal in present(&to).iter().filter(|_| verdict != Verdict::Same) {
-            if versions::is_provisional(&merge.folder.join(journal), self.rules.id) {
-                fs::remove_file(merge.folder.join(journal))?;
-            } else {
+            if versions::is_own_journal(&merge.folder.join(journal), self.rules.id) {
                 self.keep_earlier(merge.folder, journal)?;
+            } else {
+                fs::remove_file(merge.folder.join(journal))?;
             }
         }
         match verdict {
@@ -423,6 +428,22 @@ impl Delivery {
                 self.move_earlier(&folder.join(parent), last.as_ref())
             }
             (moved, _) => moved,
+        }
+    }
+}
+
+impl Tree {
+    /// Makes each database a single file, as far as that is possible.
+    fn apply_logs(&mut self) {
+        let logged = self.entries.keys().filter_map(|name| Some(sqlite::split(name)?.0.to_owned()));
+        for database in BTreeSet::from_iter(logged) {
+            let path = self.path.join(&database);
+            let applied = sqlite::is_database(&path).then(|| databases::apply_log(&path));
+            if let Some(Ok(())) = applied {
+                let [_, log, index] = sqlite::journals(&database);
+                self.entries.remove(&log);
+                self.entries.remove(&index);
+            }
         }
     }
 }

@@ -105,6 +105,7 @@ use self::state::Shared;
 pub use self::{
     entering::enter,
     folder::{Pattern, is_cache, is_pattern},
+    resuming::edited_inputs,
     undelivered::Undelivered,
 };
 

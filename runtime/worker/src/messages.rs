@@ -154,6 +154,9 @@ pub struct Details {
     /// Whether it lacks files that the task has written, because they couldn't be read or packed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
+    /// Whether it has continued in the folder of an earlier run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_resumed: bool,
     /// Whether the task's next run continues from a checkpoint. The borrower sets this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_resumable: bool,

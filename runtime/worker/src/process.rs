@@ -104,6 +104,7 @@ pub(crate) struct Ended {
     pub(crate) peak_memory: Option<u64>,
     /// `None` unless the worker has stopped it: an error or a crash may have come in the middle of any write.
     pub(crate) cut: Option<Cut>,
+    pub(crate) has_resumed: bool,
     /// How it has differed from a local run.
     pub(crate) notes: Vec<String>,
 }
@@ -290,6 +291,7 @@ impl Process<'_> {
             notes.push(leftovers.summary(has_survivors));
         }
         Ok(Ended {
+            has_resumed: false,
             failure,
             is_shortage: is_shortage && failure == Some(Cause::Lost),
             family: None,

@@ -94,6 +94,8 @@ pub(crate) struct Contents {
 /// How a task has started, if it had a checkpoint.
 #[derive(Default)]
 pub(crate) struct Resumed {
+    /// Whether it has the files of that checkpoint.
+    pub(crate) has_files: bool,
     notes: Vec<String>,
     /// The watched files at its start, if its working folder wasn't fresh.
     saved: Option<Listing>,
@@ -108,6 +110,15 @@ impl Resumed {
         }
         self.notes
     }
+}
+
+/// Reads a checkpoint's manifest. Returns the digests of the input files that the task has edited or deleted.
+///
+/// # Errors
+/// If it can't be read.
+pub fn edited_inputs(manifest: impl io::Read) -> io::Result<BTreeMap<PathBuf, kernel::Digest>> {
+    let Manifest { originals, .. } = serde_json::from_reader(io::BufReader::new(manifest))?;
+    Ok(originals.into_iter().filter_map(|(name, (_, digest))| Some((name.into(), digest?))).collect())
 }
 
 /// Returns whether the next run of a task with this checkpoint folder continues from its files.
@@ -220,7 +231,7 @@ pub(crate) fn restore(
     };
     if let Some(obstacle) = obstacle {
         folder::empty(&saved)?;
-        return Ok(Resumed { notes: vec![logged(obstacle)?], saved: None });
+        return Ok(Resumed { notes: vec![logged(obstacle)?], ..Resumed::default() });
     }
     let streams = manifest.streams.restore(&saved, &output)?;
     let mut notes = work.map(|work| repeat_changes(&saved, &manifest, work)).transpose()?.unwrap_or_default();
@@ -240,7 +251,7 @@ pub(crate) fn restore(
     }
     let saved = work.filter(|work| work.changes() != Changes::default()).map(|_| state.listing.clone());
     shared.state.lock().saved = state;
-    Ok(Resumed { notes, saved })
+    Ok(Resumed { has_files: true, notes, saved })
 }
 
 /// Reads and removes a file, if there is one.

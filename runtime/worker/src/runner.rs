@@ -290,6 +290,7 @@ impl Runner<'_> {
         };
         mark(true);
         let mut ended = self.start(invocation, false).inspect(|_| mark(false))?;
+        ended.has_resumed = resumed.has_files;
         ended.notes.extend(resumed.into_notes(self.shared, self.folder.as_deref(), ended.failure));
         ended.notes.extend(self.baseline.iter().flat_map(|baseline| baseline.notes.clone()));
         Ok(ended)
@@ -350,6 +351,7 @@ impl Runner<'_> {
             has_whole_output: self.shared.state.lock().saved.streams.are_whole,
             is_interrupted: ended.failure == Some(Cause::Lost),
             is_shortage: ended.is_shortage,
+            has_resumed: ended.has_resumed,
             is_incomplete: false,
             checkpoint: last.checkpoint,
             peak_memory: ended.peak_memory,

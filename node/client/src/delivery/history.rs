@@ -33,7 +33,11 @@ type MarkedFiles = Vec<(OsString, Mark)>;
 /// A line of a history's file.
 #[derive(Serialize, Deserialize)]
 enum Event {
-    Submitted,
+    Submitted {
+        id: IntentId,
+        /// The jobs that it follows in a chain.
+        after: Vec<IntentId>,
+    },
     /// All files at and below the `roots` had these marks, except for those in the `skipped` folders.
     Observed {
         roots: Vec<OsString>,
@@ -70,16 +74,41 @@ pub(crate) enum Batch {
 pub(crate) struct History {
     path: Option<PathBuf>,
     file: Option<File>,
-    is_submitted: bool,
+    /// The workload, if it was submitted here.
+    submitted: Option<IntentId>,
     /// Absolute paths.
     roots: BTreeSet<PathBuf>,
     skipped: BTreeSet<PathBuf>,
     before: BTreeSet<Mark>,
     written: BTreeSet<Mark>,
-    successes: BTreeMap<u64, (BTreeSet<usize>, MarkedFiles)>,
+    /// These are by task. A success has its run, and the positions of its outputs.
+    successes: BTreeMap<u32, (u64, BTreeSet<usize>, MarkedFiles)>,
+    failures: BTreeMap<u32, BTreeMap<PathBuf, Mark>>,
     previews: BTreeMap<u32, BTreeSet<PathBuf>>,
-    /// What Tombolo has written for any workload.
+    /// What Tombolo has written for any workload, except for the later jobs of this one's chain.
     delivered: OnceCell<BTreeSet<Mark>>,
+}
+
+/// What the history of another workload tells about the files that Tombolo has written.
+#[derive(Default)]
+struct Deliveries {
+    id: Option<IntentId>,
+    after: Vec<IntentId>,
+    marks: Vec<Mark>,
+}
+
+impl Deliveries {
+    fn read(path: &Path) -> Self {
+        let mut found = Self::default();
+        for event in events(path) {
+            match event {
+                Event::Submitted { id, after } => (found.id, found.after) = (Some(id), after),
+                Event::Written { files, .. } => found.marks.extend(files.into_iter().map(|(_, mark)| mark)),
+                Event::Observed { .. } => {}
+            }
+        }
+        found
+    }
 }
 
 impl Mark {
@@ -118,8 +147,8 @@ impl History {
     }
 
     /// Notes that the workload has been submitted in this folder.
-    pub(crate) fn note_submission(&mut self) {
-        self.add(Event::Submitted);
+    pub(crate) fn note_submission(&mut self, id: IntentId, after: &[IntentId]) {
+        self.add(Event::Submitted { id, after: after.to_vec() });
         // Listing thousands of histories would slow down a loop of short jobs.
         if rand::random_ratio(1, 32) {
             for entry in self.others() {
@@ -132,7 +161,7 @@ impl History {
     }
 
     pub(crate) const fn is_submitted(&self) -> bool {
-        self.is_submitted
+        self.submitted.is_some()
     }
 
     /// Notes the files at those of these paths that it doesn't know yet.
@@ -181,7 +210,8 @@ impl History {
         self.add(Event::Written { batch, files });
     }
 
-    /// Returns whether a file must keep its name: the user has written it since the submission, or it is a result of this workload.
+    /// Returns whether a file must keep its name: the user has written it since the submission, or it is a result of this workload
+    /// or of a later job in its chain.
     pub(crate) fn is_recent(&self, path: &Path, file: &Metadata) -> bool {
         let mark = Mark::of(file);
         if file.is_dir() || self.before.contains(&mark) {
@@ -207,12 +237,12 @@ impl History {
         !self.successes.is_empty()
     }
 
-    /// Returns the positions of the outputs that a successful run has written, if all of its files are still as they were written.
-    pub(crate) fn intact(&self, run: u64) -> Option<&BTreeSet<usize>> {
-        let (outputs, files) = self.successes.get(&run)?;
+    /// Returns the run in which a task has succeeded and the positions of its outputs, if its files are still as they were written.
+    pub(crate) fn intact(&self, task: u32) -> Option<(u64, &BTreeSet<usize>)> {
+        let (run, outputs, files) = self.successes.get(&task)?;
         let is_intact =
             |(path, mark): &(OsString, Mark)| fs::symlink_metadata(path).is_ok_and(|file| Mark::of(&file) == *mark);
-        files.iter().all(is_intact).then_some(outputs)
+        files.iter().all(is_intact).then_some((*run, outputs))
     }
 
     /// Returns the files that were written while a task ran, until its result is.
@@ -220,15 +250,26 @@ impl History {
         self.previews.get(&task).cloned().unwrap_or_default()
     }
 
+    /// Returns the files that were written for a task's unsuccessful runs, until it succeeds.
+    pub(crate) fn failed(&self, task: u32) -> impl Iterator<Item = PathBuf> {
+        self.failures.get(&task).into_iter().flat_map(BTreeMap::keys).cloned()
+    }
+
+    /// Returns those of these files that the user has changed.
+    pub(crate) fn edited_failures(&self, task: u32) -> Vec<&PathBuf> {
+        let is_edited = |path: &Path, mark| path.symlink_metadata().is_ok_and(|file| Mark::of(&file) != mark);
+        let files = self.failures.get(&task).into_iter().flatten();
+        files.filter(|(path, mark)| is_edited(path, **mark)).map(|(path, _)| path).collect()
+    }
+
     fn delivered(&self) -> &BTreeSet<Mark> {
         self.delivered.get_or_init(|| {
-            let mut marks = BTreeSet::new();
-            for event in self.others().flat_map(|entry| events(&entry.path())) {
-                if let Event::Written { files, .. } = event {
-                    marks.extend(files.into_iter().map(|(_, mark)| mark));
-                }
+            let mut all = Vec::from_iter(self.others().map(|entry| Deliveries::read(&entry.path())));
+            let mut chain = Vec::from_iter(self.submitted);
+            while let Some(id) = chain.pop() {
+                chain.extend(all.extract_if(.., |other| other.after.contains(&id)).filter_map(|later| later.id));
             }
-            marks
+            all.into_iter().flat_map(|other| other.marks).collect()
         })
     }
 
@@ -257,7 +298,7 @@ impl History {
 
     fn apply(&mut self, event: Event) {
         match event {
-            Event::Submitted => self.is_submitted = true,
+            Event::Submitted { id, .. } => self.submitted = Some(id),
             Event::Observed { roots, skipped, marks } => {
                 self.roots.extend(roots.into_iter().map(PathBuf::from));
                 self.skipped.extend(skipped.into_iter().map(PathBuf::from));
@@ -268,11 +309,18 @@ impl History {
                 match batch {
                     Batch::Success { task, run, outputs } => {
                         self.previews.remove(&task);
-                        self.successes.insert(run, (outputs, files));
+                        self.failures.remove(&task);
+                        self.successes.insert(task, (run, outputs, files));
                     }
-                    Batch::Failure { task } => drop(self.previews.remove(&task)),
+                    Batch::Failure { task } => {
+                        self.previews.remove(&task);
+                        let files = files.into_iter().map(|(path, mark)| (path.into(), mark));
+                        self.failures.entry(task).or_default().extend(files);
+                    }
                     Batch::Preview { task } => {
-                        self.previews.entry(task).or_default().extend(files.into_iter().map(|(path, _)| path.into()));
+                        let paths = BTreeSet::from_iter(files.into_iter().map(|(path, _)| PathBuf::from(path)));
+                        self.failures.entry(task).or_default().retain(|path, _| !paths.contains(path));
+                        self.previews.entry(task).or_default().extend(paths);
                     }
                     Batch::Other => {}
                 }

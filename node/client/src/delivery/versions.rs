@@ -18,7 +18,7 @@ use kernel::{Digest, IntentId};
 use layout::EARLIER;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 
-use super::history::History;
+use super::{databases, history::History};
 
 pub(crate) struct Rules {
     pub(crate) id: IntentId,
@@ -94,7 +94,7 @@ impl Rules {
 
     /// Corrects the verdict on a database of the user for its `journals` in `folder`, which hold some of its data.
     pub(super) fn with_journals(&self, verdict: Verdict, folder: &Path, journals: &[PathBuf]) -> Verdict {
-        let own = journals.iter().map(|name| folder.join(name)).filter(|path| !is_provisional(path, self.id));
+        let own = journals.iter().map(|name| folder.join(name)).filter(|path| is_own_journal(path, self.id));
         let are_edited = own.flat_map(|path| path.symlink_metadata().map(|file| self.history.is_recent(&path, &file)));
         match (verdict, are_edited.max()) {
             (Verdict::Overwrite | Verdict::Move, Some(true)) => Verdict::Stay,
@@ -102,6 +102,11 @@ impl Rules {
             _ => verdict,
         }
     }
+}
+
+/// Returns whether a database's journal has data that isn't from an unsuccessful run of a job.
+pub(crate) fn is_own_journal(journal: &Path, job: IntentId) -> bool {
+    databases::has_data(journal) && !is_provisional(journal, job)
 }
 
 /// Returns whether a file is empty or ends with a line break. Otherwise, more bytes may change its meaning, as with 0.8 and 0.85.

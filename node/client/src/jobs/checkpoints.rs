@@ -9,11 +9,14 @@ use std::{
 use anyhow::ensure;
 use archive::{Details, Entry, Kind};
 use daemon_schema::{Checkpoint, Intent};
-use kernel::IntentId;
+use kernel::{Digest, IntentId};
 use layout::{Destinations, Place, Scope};
 use tokio::task::block_in_place;
 use tree::{Index, Located};
-use worker::delta::{MANIFEST, OUTPUTS, SCRATCH, STREAMS};
+use worker::{
+    delta::{MANIFEST, OUTPUTS, SCRATCH, STREAMS},
+    sqlite,
+};
 
 use super::{pieces::Pieces, results::Writer};
 use crate::{
@@ -28,6 +31,9 @@ use crate::{
 
 /// The folder for the contents of `$TOMBOLO_CHECKPOINT`, with a folder for each job and task.
 const FOLDER: &str = "checkpoints";
+
+/// The digests of the input files that scratch files replace, by their paths in a checkpoint.
+type Originals = BTreeMap<PathBuf, Digest>;
 
 /// The files of one task at its node.
 pub(super) struct Remote<'a> {
@@ -50,13 +56,13 @@ impl Remote<'_> {
             destinations.of_file(self.task, false, entry.path.strip_prefix(OUTPUTS).ok()?, entry.kind == Kind::Folder)
         };
         block_in_place(|| {
-            self.stage(writer, &index, known, &output)?;
+            self.stage(writer, &index, known, &output, &Originals::new())?;
             writer.finish_files(self.task, Batch::Preview { task: self.task }, true)
         })?;
         let places = |index: &Index| {
             BTreeSet::from_iter(index.entries().filter_map(|entry| Some(output(&writer.destinations, &entry)?.path())))
         };
-        writer.remove_previews(&places(known) - &places(&index));
+        writer.remove_provisional(&places(known) - &places(&index));
         *known = index;
         Ok(())
     }
@@ -84,14 +90,33 @@ impl Remote<'_> {
             }
         };
         block_in_place(|| {
-            self.stage(writer, &index, &Index::default(), &place)?;
-            writer.finish_files(self.task, Batch::Other, has_failed)
+            self.stage(writer, &index, &Index::default(), &place, &self.originals(&index)?)?;
+            // The history only knows the folders of outputs, so the digests of the input must show the user's edits.
+            let was_source = std::mem::replace(&mut writer.delivery.rules.is_source, true);
+            let written = writer.finish_files(self.task, Batch::Other, has_failed);
+            writer.delivery.rules.is_source = was_source;
+            written
         })
     }
 
     async fn checkpoint(&self) -> anyhow::Result<Index> {
         let route = routes::preview(self.job, self.task).with_query("checkpoint", true);
         Ok(Index::decode(self.client.bytes(route).await?)?)
+    }
+
+    fn originals(&self, index: &Index) -> io::Result<Originals> {
+        let Some(manifest) = index.located().find(|file| file.entry.path == Path::new(MANIFEST)) else {
+            return Ok(Originals::new());
+        };
+        let mut pieces = self.content(index);
+        pieces.add_remote(manifest.offset..manifest.offset + manifest.entry.size);
+        let originals = worker::edited_inputs(pieces)?;
+        Ok(originals.into_iter().map(|(name, digest)| (Path::new(SCRATCH).join(name), digest)).collect())
+    }
+
+    fn content(&self, index: &Index) -> Pieces {
+        let route = routes::preview_content(self.job, self.task).with_query("index", index.digest());
+        Pieces::new(self.client.clone(), route)
     }
 
     fn place_in_folder(&self, job: &str, path: &Path) -> Place {
@@ -107,21 +132,31 @@ impl Remote<'_> {
         index: &Index,
         known: &Index,
         place_of: &dyn Fn(&Destinations, &tree::Entry) -> Option<Place>,
+        originals: &Originals,
     ) -> anyhow::Result<()> {
-        let known = files(known);
-        let route = routes::preview_content(self.job, self.task).with_query("index", index.digest());
-        let mut pieces = Pieces::new(self.client.clone(), route);
+        let (files, known) = (files(index), files(known));
+        let has_changed = |path: &Path| {
+            let [new, old] = [&files, &known].map(|all| all.get(path).map(|file| (&file.entry, file.digests)));
+            new != old
+        };
+        let mut pieces = self.content(index);
         let mut wanted = Vec::new();
-        for (path, Located { entry, offset, digests }) in files(index) {
-            let is_known = known.get(&path).is_some_and(|old| old.entry == entry && old.digests == digests);
-            if let Some(place) = place_of(&writer.destinations, &entry).filter(|_| !is_known) {
-                pieces.add_file(offset, entry.size, digests, &place.path());
-                wanted.push((place, entry));
+        for (path, Located { entry, offset, digests }) in &files {
+            // A database and its journals only fit together as they were at one moment.
+            let main = sqlite::split(path).map_or(&**path, |(database, _)| database);
+            let is_new = has_changed(main) || sqlite::journals(main).iter().any(|journal| has_changed(journal));
+            if let Some(place) = place_of(&writer.destinations, entry).filter(|_| is_new) {
+                pieces.add_file(*offset, entry.size, digests, &place.path());
+                wanted.push((place, entry.clone()));
             }
         }
         for (place, tree::Entry { path, kind, size, attributes }) in wanted {
             let modified = attributes.modified.map(|(seconds, _)| seconds);
-            let details = Details { modified: attributes.modified, ..Details::default() };
+            let details = Details {
+                modified: attributes.modified,
+                replaces: originals.get(&path).copied(),
+                ..Details::default()
+            };
             let content = &mut (&mut pieces).take(size);
             let entry =
                 Entry { path, kind, mode: attributes.mode, modified, details, size, extents: Vec::new(), content };
@@ -147,7 +182,7 @@ pub async fn write(
         let remote = Remote { client, job: job.id, task: checkpoint.task };
         let index = remote.checkpoint().await?;
         let place = |_: &Destinations, entry: &tree::Entry| Some(remote.place_in_folder(&job.name, &entry.path));
-        block_in_place(|| remote.stage(&mut writer, &index, &Index::default(), &place))?;
+        block_in_place(|| remote.stage(&mut writer, &index, &Index::default(), &place, &Originals::new()))?;
         let Place { folder, inner, .. } = remote.place_in_folder(&job.name, Path::new(""));
         let written = folder.join(&inner);
         if written.exists() {

@@ -17,8 +17,8 @@ use anyhow::Context as _;
 use daemon_schema::{JobRecord, TaskResult};
 use kernel::{Digest, IntentId};
 use layout::{Destinations, FAILED, HEADER, RECORD, TABLE, Table, record_text};
-
 use orchestrator::intent::Intent;
+use worker::sqlite;
 
 use super::{claim, remarks::Remarks};
 use crate::{
@@ -27,7 +27,7 @@ use crate::{
         history::{Batch, History},
         lock::Lock,
         staging::Staging,
-        versions::{is_provisional, move_to_earlier, remove_empty_folders},
+        versions::{is_own_journal, is_provisional, move_to_earlier, remove_empty_folders},
     },
     names::short_node_id,
 };
@@ -123,13 +123,13 @@ impl Writer {
         for root in self.destinations.roots().keys().filter(|root| has_failed(root)) {
             self.discard(root, &failed).with_context(|| format!("cannot remove {}", root.join(&failed).display()))?;
         }
-        let mut outdated = self.delivery.rules.history.previewed(result.task);
+        let mut outdated = self.superseded_by(result);
         self.merge(result.task, result.failure.is_some())?;
         let placed = std::mem::take(&mut self.delivery.placed);
         for path in &placed {
             outdated.remove(path);
         }
-        self.remove_previews(outdated);
+        self.remove_provisional(outdated);
 
         let outputs = std::mem::take(&mut self.outputs);
         let batch = if result.failure.is_none() && self.remarks.left_out.is_empty() {
@@ -142,6 +142,19 @@ impl Writer {
         Ok(())
     }
 
+    /// Returns the files of the task's earlier states that it has deleted, unless this result has them.
+    fn superseded_by(&self, result: &TaskResult) -> BTreeSet<PathBuf> {
+        let is_lost = result.failure.is_some() && result.archive.is_none();
+        if is_lost || result.incomplete || !self.remarks.left_out.is_empty() {
+            return BTreeSet::new();
+        }
+        let history = &self.delivery.rules.history;
+        let mut paths = history.previewed(result.task);
+        // A run that has started over never had the files of earlier runs.
+        paths.extend(history.failed(result.task).filter(|_| result.resumed));
+        paths
+    }
+
     /// Moves staged files that are no result to their destinations.
     pub(super) fn finish_files(&mut self, task: u32, batch: Batch, is_provisional: bool) -> anyhow::Result<()> {
         let _lock = Lock::acquire();
@@ -151,21 +164,23 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns whether the user has all files of a result, as an earlier command has written them.
+    /// Returns whether the user has all files of a result or of the success that followed it, as an earlier command has written them.
     pub(super) fn has(&self, result: &TaskResult) -> bool {
-        self.delivery.rules.history.intact(result.run).is_some()
+        let success = self.delivery.rules.history.intact(result.task);
+        success.is_some_and(|(run, _)| run == result.run || result.failure.is_some())
     }
 
     /// Counts a result that the user [has](Self::has).
     pub(super) fn skip(&mut self, result: &TaskResult) {
-        let outputs = self.delivery.rules.history.intact(result.run).cloned().unwrap_or_default();
-        self.count(result, outputs);
+        let outputs = self.delivery.rules.history.intact(result.task).map(|(_, outputs)| outputs.clone());
+        self.count(result, outputs.unwrap_or_default());
     }
 
-    /// Removes files that a running task no longer has, unless the user has changed them.
-    pub(super) fn remove_previews(&self, paths: BTreeSet<PathBuf>) {
+    /// Removes files that a task no longer has, unless the user has changed them.
+    pub(super) fn remove_provisional(&self, paths: BTreeSet<PathBuf>) {
         let places = self.destinations.places(None);
-        for path in paths.iter().filter(|path| !path.is_dir() && is_provisional(path, self.id)) {
+        let has_journal = |path: &Path| sqlite::journals(path).iter().any(|journal| is_own_journal(journal, self.id));
+        for path in paths.iter().filter(|path| !path.is_dir() && is_provisional(path, self.id) && !has_journal(path)) {
             let _ = fs::remove_file(path);
             let top = places.iter().find(|place| path.starts_with(place)).unwrap_or(path);
             remove_empty_folders(path.parent().unwrap_or(path), top);
@@ -246,7 +261,7 @@ impl Writer {
 pub(crate) fn note_submission(id: IntentId, intent: &Intent) {
     let Some((_, tasks)) = intent.job() else { return };
     let mut history = History::of_job(id);
-    history.note_submission();
+    history.note_submission(id, intent.earlier_jobs());
     if let Some(worker) = tasks.worker.as_ref().filter(|worker| !worker.out.is_empty()) {
         history.observe(Destinations::new(worker.out.clone(), tasks.is_sweep()).places(None));
     }

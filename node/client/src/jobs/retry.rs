@@ -11,7 +11,12 @@ use layout::Destinations;
 
 use super::{after::outs, input::Sources, packing::Input, record, scattering};
 use crate::{
-    Client, delivery::history::History, intents::is_deleted, packing::listing::Listing, routes, text::full_name,
+    Client,
+    delivery::{NAMED, history::History, list as list_paths},
+    intents::is_deleted,
+    packing::listing::Listing,
+    routes,
+    text::full_name,
 };
 
 /// An input in the node's library, for a retry.
@@ -34,6 +39,23 @@ pub fn observe(id: IntentId, tasks: &Tasks) {
     if !tasks.is_sweep && !tasks.is_shell && !outs.is_empty() {
         History::of_job(id).observe(Destinations::new(outs, false).places(None));
     }
+}
+
+/// Fails if the user has edited an output of a task that is going to resume, and would send it. The task would never see the edit.
+pub fn ensure_outputs_unedited(job: &Intent, tasks: &Tasks, listing: &Listing) -> anyhow::Result<()> {
+    // With `--out .`, the worker can tell an edited input from an output.
+    if tasks.is_sweep || tasks.is_shell || tasks.out.iter().any(|out| out == ".") {
+        return Ok(());
+    }
+    let history = History::of_job(job.id);
+    let sent = BTreeSet::from_iter(listing.files.iter().map(|file| &file.name));
+    let edited = history.edited_failures(1).into_iter().filter(|path| sent.contains(path));
+    let Some(edited) = list_paths("you have changed", edited, NAMED) else { return Ok(()) };
+    anyhow::bail!(
+        "{edited}, but {} would resume with its own versions of its outputs: add --from-start to run it in a copy of \
+         your folder, or move those files away to resume without your changes",
+        full_name(job)
+    )
 }
 
 impl NewInput {

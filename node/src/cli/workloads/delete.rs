@@ -64,8 +64,17 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
         ids.extend((!ids.contains(&id)).then_some(id));
         earlier.insert(id, tasks.map(|tasks| tasks.after).unwrap_or_default());
     }
-    for id in ids.iter().filter(|_| !args.delete_data) {
-        guard_files(global, &client, *id, args.timeout.unwrap_or(TIMEOUT)).await?;
+    let guarded = if args.delete_data { &[][..] } else { &ids };
+    let mut obstacles = Vec::new();
+    for id in guarded {
+        obstacles.extend(guard_files(global, &client, *id, args.timeout.unwrap_or(TIMEOUT)).await?);
+    }
+    ensure!(
+        obstacles.is_empty(),
+        "nothing was deleted, because {}. To discard the files instead, pass --delete-data",
+        obstacles.join("; and ")
+    );
+    for id in guarded {
         fetch_mounts(global, &client, *id, args.timeout.unwrap_or(STOP_TIMEOUT)).await.map_err(|error| {
             anyhow!("nothing was deleted: {error:#}. To discard all of the workload's data instead, pass --delete-data")
         })?;
@@ -88,13 +97,16 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     Ok(())
 }
 
-/// Fails if a job or a shell has the only copy of any file, unless the user gives that up.
-async fn guard_files(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {
+/// Says which files only a job or a shell has, unless there are none or the user gives them up.
+async fn guard_files(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<Option<String>> {
     let job: Intent = client.read(routes::intent(id)).await?;
     let name = full_name(&job);
-    let Some(tasks) = job.tasks.filter(|_| job.phase != Phase::Deleted) else { return Ok(()) };
+    let Some(tasks) = job.tasks.filter(|_| job.phase != Phase::Deleted) else { return Ok(None) };
     let may_ask = io::stdin().is_terminal() && !terminal::is_in_script();
-    let loss = if tasks.ended || !may_ask || tasks.running.is_empty() {
+    let is_running = !tasks.ended && !tasks.running.is_empty();
+    let loss = if is_running && may_ask {
+        Some("the files of its running tasks".to_owned())
+    } else {
         // Only the result of a task shows whether it has written anything.
         if !tasks.running.is_empty() {
             client.post_empty(routes::stop_job(id)).await?;
@@ -104,18 +116,17 @@ async fn guard_files(global: &Global, client: &Client, id: IntentId, timeout: Sp
             let _ = tokio::time::timeout(timeout.to_std(), ending).await;
         }
         unfetched(client, id).await?
-    } else {
-        Some("the files of its running tasks".to_owned())
     };
-    let Some(loss) = loss else { return Ok(()) };
-    let fetch = global.command(&format!("tombolo job fetch {name} --all"));
+    let Some(loss) = loss else { return Ok(None) };
     let is_given_up = may_ask && terminal::confirm(&format!("{name} has the only copy of {loss}. Delete it anyway?"))?;
-    ensure!(
-        is_given_up,
-        "nothing was deleted, because {name} has the only copy of {loss}: once it has ended, run `{fetch}` to get them, \
-         or pass --delete-data to discard them"
-    );
-    Ok(())
+    let fetch = global.command(&format!("tombolo job fetch {name} --all"));
+    let (state, condition) = match (is_running && !may_ask, tasks.ended) {
+        (true, _) => (", which is now stopped,", ""),
+        (false, true) => ("", ""),
+        (false, false) => ("", " once it has ended"),
+    };
+    Ok((!is_given_up)
+        .then(|| format!("{name}{state} has the only copy of {loss}, which `{fetch}` downloads{condition}")))
 }
 
 /// Describes the files of a job that its user doesn't have.

@@ -13,8 +13,10 @@ use crate::{
 impl<V: View> Follower<V> {
     pub fn note_files(&mut self) {
         let has_all = self.tasks().ended && self.plan.selection.ranges.is_empty() && self.ensure_complete().is_ok();
+        let has_other_files = self.has_checkpoints && stored::unique_files(&self.checkpoints).files > 0;
+        let may_be_empty = self.unreadable.is_empty() && !has_other_files;
         let notes = match (&self.unpacker.writer, self.unpacker.unfetched) {
-            (Some(writer), _) if writer.table.is_empty() && !self.plan.waits && self.unreadable.is_empty() => {
+            (Some(writer), _) if writer.table.is_empty() && !self.plan.waits && may_be_empty => {
                 let advice =
                     if self.tasks().running.is_empty() { "" } else { "; --follow gets the outputs of running tasks" };
                 [format!("there are no results to write{advice}")].into_iter().chain(writer.notes(has_all)).collect()

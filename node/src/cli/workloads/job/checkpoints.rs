@@ -19,7 +19,10 @@ use crate::{
 const LISTED: usize = 20;
 
 /// Returns the lines for `job show`.
-pub(super) fn details(job: &str, checkpoints: &[Checkpoint]) -> Vec<String> {
+pub(super) fn details(job: &Intent, checkpoints: &[Checkpoint]) -> Vec<String> {
+    let is_running = job.tasks.as_ref().is_some_and(|tasks| !tasks.ended);
+    let job = job.name.cell();
+    let stop = if is_running { format!("after `tombolo job stop {job}`, ") } else { String::new() };
     let line = |checkpoint: &Checkpoint| {
         let task = format!("{job}/{}", checkpoint.task);
         if checkpoint.succeeded {
@@ -30,7 +33,8 @@ pub(super) fn details(job: &str, checkpoints: &[Checkpoint]) -> Vec<String> {
         } else {
             let kept = describe(checkpoint);
             format!(
-                "  {task} starts over when it runs again, but `tombolo job retry {job} --resume` continues from its files ({kept})"
+                "  {task} starts over when it runs again, but {stop}`tombolo job retry {job} --resume` continues from \
+                 its files ({kept})"
             )
         }
     };

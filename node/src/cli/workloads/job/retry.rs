@@ -81,7 +81,11 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     checkpoints.retain(|checkpoint| !checkpoint.succeeded && !args.from_start);
     let mut version = None;
     let mut reference = None;
+    let resumes = checkpoints.iter().any(|checkpoint| checkpoint.resumes || args.resume);
     if let Some(listing) = listing {
+        if resumes {
+            retry::ensure_outputs_unedited(&job, &tasks, &listing)?;
+        }
         let input = NewInput::upload(&client, &job, &sources, listing).await?;
         // Once this job has succeeded, it would be too late.
         if tasks.succeeded < tasks.count {
@@ -121,7 +125,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
             "retrying with the image as it was when the job was submitted; start a new job to use a rebuilt one",
         );
     }
-    if checkpoints.iter().any(|checkpoint| checkpoint.resumes || args.resume) {
+    if resumes {
         note(name, "resuming from checkpoints; to start over, stop the job and retry it with --from-start");
     } else if args.resume {
         note(name, "no task has left any files, so each starts from the beginning");

@@ -43,7 +43,7 @@ pub(super) async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
             let intent: Intent = read(&job)?;
             client.now().learn_names_for(&intent).await;
             lines.extend(progress::details(&intent)?);
-            lines.extend(checkpoints::details(&intent.name.cell(), &stored.checkpoints));
+            lines.extend(checkpoints::details(&intent, &stored.checkpoints));
         }
         if let Some(record) = record {
             lines.push(String::new());
