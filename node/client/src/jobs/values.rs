@@ -390,6 +390,7 @@ mod tests {
             is_folder: !name.contains('.'),
             mode: 0,
             stamp: None,
+            is_synced: false,
             has_other_names: false,
         };
         let files = [".b.csv", "a.csv", "old", "old/.c.csv", "old/a.csv"].map(file);

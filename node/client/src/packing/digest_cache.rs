@@ -23,6 +23,8 @@ const LARGE: u64 = 1 << 20;
 const TICK: Duration = Duration::from_millis(50);
 /// Linux has written a change to the disk after this time. Until then, a program can change the page again through `mmap` unnoticed.
 const WRITEBACK: Duration = Duration::from_mins(2);
+/// Reading this many recent files again takes longer than syncing their file system.
+const MANY_RECENT: usize = 5000;
 /// Older entries are removed. Their files are then read once more.
 const MAX_AGE: Duration = Duration::from_hours(30 * 24);
 
@@ -59,6 +61,22 @@ pub(super) fn open() -> Option<PathBuf> {
         }
     }
     Some(folder)
+}
+
+/// Syncs the file system if many of these files have changed recently, so that the next command needn't read them again.
+pub(super) fn sync_recent(files: &mut [File]) {
+    // Some old file systems only store whole seconds.
+    let is_recent = |stamp: Stamp| stamp.changed.1 != 0 && (TICK..WRITEBACK).contains(&age(stamp.changed));
+    let device = |file: &File| file.stamp.map(|stamp| stamp.inode.0);
+    let mut recent = Vec::from_iter(files.iter_mut().filter(|file| file.stamp.is_some_and(is_recent)));
+    let Some(sample) = recent.get(MANY_RECENT) else { return };
+    let Ok(opened) = fs::File::open(&sample.path) else { return };
+    if !system::files::has_reliable_times(&opened) {
+        return;
+    }
+    let synced_device = device(sample);
+    let Ok(()) = system::files::sync_file_system(&opened) else { return };
+    recent.iter_mut().for_each(|file| file.is_synced = device(file) == synced_device);
 }
 
 impl Entry {
@@ -149,7 +167,7 @@ impl Settling {
             return false;
         }
         let age = age(changed);
-        if age >= WRITEBACK {
+        if age >= WRITEBACK || file.is_synced {
             return true;
         }
         // Syncing a small file takes longer than reading it. Some old file systems only store whole seconds.
@@ -187,6 +205,18 @@ mod tests {
     use std::os::unix::fs::FileExt as _;
 
     use super::*;
+
+    #[test]
+    fn one_sync_settles_many_recent_files_but_not_a_few() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut listed = File::new(file.path().into(), "data".into(), &file.as_file().metadata().unwrap());
+        listed.stamp.iter_mut().for_each(|stamp| stamp.changed = (stamp.changed.0 - 2, 1));
+        for (count, is_settled) in [(10, false), (2 * MANY_RECENT, system::files::has_reliable_times(file.as_file()))] {
+            let mut files = vec![listed.clone(); count];
+            sync_recent(&mut files);
+            assert_eq!(state(&files).is_some(), is_settled);
+        }
+    }
 
     #[test]
     fn an_edit_is_noticed_although_the_size_and_the_time_stay_the_same() {

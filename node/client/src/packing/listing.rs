@@ -41,6 +41,8 @@ pub struct File {
     pub mode: u32,
     /// The state of a regular file when it was listed.
     pub(crate) stamp: Option<Stamp>,
+    /// Whether it has been written to the disk since it last changed.
+    pub(crate) is_synced: bool,
     /// Whether it has hard links, which are preserved if they are uploaded too.
     pub(crate) has_other_names: bool,
 }
@@ -111,7 +113,16 @@ impl File {
         let size = if metadata.is_file() { metadata.len() } else { 0 };
         let has_other_names = metadata.is_file() && metadata.nlink() > 1;
         let stamp = Stamp::of_file(metadata);
-        Self { path, name, size, is_folder: metadata.is_dir(), mode: metadata.mode(), stamp, has_other_names }
+        Self {
+            path,
+            name,
+            size,
+            is_folder: metadata.is_dir(),
+            mode: metadata.mode(),
+            stamp,
+            is_synced: false,
+            has_other_names,
+        }
     }
 
     pub const fn is_symlink(&self) -> bool {
@@ -259,8 +270,8 @@ impl<'a> Walk<'a> {
 
     /// Adds the regular files that have been found in a source, except for secrets.
     fn add_unsearched(&mut self, source: &Source) -> anyhow::Result<()> {
-        let (files, scopes) = std::mem::take(&mut self.unsearched);
-        let found = search::secrets_in(&files);
+        let (mut files, scopes) = std::mem::take(&mut self.unsearched);
+        let found = search::secrets_in(&mut files);
         for ((file, scope), secret) in files.into_iter().zip(scopes).zip(found) {
             let Some(secret) = secret else {
                 self.insert(file, source.replaces)?;

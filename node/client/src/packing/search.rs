@@ -15,10 +15,11 @@ const READERS: usize = 4;
 const MANY_FILES: usize = 64;
 
 /// Returns what each of these regular files holds.
-pub(super) fn secrets_in(files: &[File]) -> Vec<Option<Secret>> {
+pub(super) fn secrets_in(files: &mut [File]) -> Vec<Option<Secret>> {
     if files.len() < MANY_FILES {
         return search_part(files, None);
     }
+    digest_cache::sync_recent(files);
     let cache = digest_cache::open();
     let search = |parts: &[&[File]]| Vec::from_iter(parts.iter().flat_map(|part| search_part(part, cache.as_deref())));
     let parts = parts::divide(files, usize::MAX);
