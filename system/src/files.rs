@@ -65,14 +65,6 @@ pub fn sync_file_system(file: &File) -> io::Result<()> {
     }
 }
 
-/// Lets the disk start writing a part of a file, so that a later sync has less to wait for.
-#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
-pub fn write_behind(file: &File, start: u64, length: u64) {
-    // The pages stay in the cache, since they are dirty. The sync reports any error.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::fs::fadvise(file, start, std::num::NonZero::new(length), rustix::fs::Advice::DontNeed);
-}
-
 /// Returns whether every change to a file whose pages are on the disk updates its `ctime`, even one through `mmap`.
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
 pub fn has_reliable_times(file: &File) -> bool {

@@ -44,8 +44,8 @@ pub(crate) fn read<T: DeserializeOwned>(input: &mut impl Read) -> Result<T, Erro
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    let length = u32::try_from(codec::size(value)).unwrap_or(u32::MAX);
-    codec::encode(&(length.to_be_bytes(), value))
+    let body = codec::encode(value);
+    [&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes(), body.as_slice()].concat()
 }
 
 fn buffer(length: u32) -> Result<Vec<u8>, Error> {

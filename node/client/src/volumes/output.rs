@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, DirBuilder, File},
-    io::{self, BufWriter, Write},
+    io::{BufWriter, Write},
     os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
@@ -14,8 +14,6 @@ use crate::error::WrongUsage;
 
 /// Bytes that are written at once.
 const BUFFER: usize = 256 << 10;
-/// Bytes that go to the disk at once.
-const BATCH: u64 = 4 << 20;
 
 pub enum Output {
     /// Standard output, a pipe or a device.
@@ -64,13 +62,12 @@ impl Output {
             Self::File { path, partial, compresses } => (path, partial, compresses),
         };
         let unfinished = partial.join("unfinished");
-        let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
-        let mut writer = WriteBehind { file: &file, started: 0, written: 0 };
+        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
         let filled = if compresses {
-            let mut encoder = GzEncoder::new(writer, Compression::fast());
+            let mut encoder = GzEncoder::new(&file, Compression::fast());
             fill(&mut encoder).and_then(|()| Ok(encoder.try_finish()?))
         } else {
-            fill(&mut writer)
+            fill(&mut file)
         };
         // The disk may be full.
         filled.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
@@ -78,30 +75,6 @@ impl Output {
         fs::rename(unfinished, &path)?;
         File::open(partial.join(".."))?.sync_all()?;
         Ok(fs::remove_dir_all(partial)?)
-    }
-}
-
-/// Keeps the disk busy while a file is written.
-struct WriteBehind<'a> {
-    file: &'a File,
-    /// The bytes that are on their way to the disk.
-    started: u64,
-    written: u64,
-}
-
-impl Write for WriteBehind<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let length = self.file.write(bytes)?;
-        self.written += length as u64;
-        if self.written - self.started >= BATCH {
-            system::files::write_behind(self.file, self.started, BATCH);
-            self.started += BATCH;
-        }
-        Ok(length)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }
 

@@ -223,9 +223,6 @@ impl Sink for FolderSink {
                 let length = run.len().min(span.length() as usize - offset);
                 Ok(file.write_all_at(&run[..length], span.start + offset as u64)?)
             })?;
-            if span.file_size > CHUNK {
-                system::files::write_behind(&file, span.start, span.length());
-            }
             pass.after.insert(&piece.path, span, blocks.digests.id());
             attributes::apply(&file, &piece.attributes)
         })

@@ -56,9 +56,8 @@ impl Pack {
     pub(super) fn append(&self, id: Digest, bytes: &[u8]) -> io::Result<()> {
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
         let mut records = self.records.lock();
+        self.file.write_all_at(&[id.as_slice(), &length.to_be_bytes(), bytes].concat(), records.end)?;
         let start = records.end + HEAD as u64;
-        self.file.write_all_at(&[id.as_slice(), &length.to_be_bytes()].concat(), records.end)?;
-        self.file.write_all_at(bytes, start)?;
         records.end = start + u64::from(length);
         records.places.insert(id, start..start + u64::from(length));
         Ok(())
