@@ -225,3 +225,18 @@ async fn following_fetch_extends_the_log_of_a_running_task_in_place() {
     follower.wait().await.unwrap();
     assert_eq!(lab.read("results/log"), "1\n2\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_of_a_whole_folder_takes_an_edited_input_but_refuses_an_edited_output() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("settings", "old\n");
+    let script = "[ -e log ] && exec cat settings; echo 1 | busybox tee log >settings; exit 3";
+    assert_eq!(finish(lab.run("--resume --in . --out .", script)).await.code, Some(3));
+    lab.write("settings", "corrected\n");
+    lab.write("log", "edited\n");
+    let refusal = finish(lab.program(&["job", "retry", "batch", "--in", "."])).await;
+    assert!(refusal.stderr.contains("you have changed log, but"), "{refusal:?}");
+    fs::remove_file(lab.folder.join("log")).unwrap();
+    let output = finish(lab.program(&["job", "retry", "batch", "--in", "."])).await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "corrected\n"), "{output:?}");
+}

@@ -34,7 +34,7 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 const REST: u32 = 10;
 /// The looks after which it stops waiting for a quiet folder.
 const PATIENCE: u32 = 5;
-/// The looks after which it stops waiting for files of the working folder that are being written.
+/// How many polls a checkpoint waits for the task to finish writing a file in its working folder.
 const OUTPUT_PATIENCE: u32 = 30;
 /// The looks after which a growing log alone is worth a checkpoint, and after which the user learns that there is none.
 const OVERDUE: u32 = 120;

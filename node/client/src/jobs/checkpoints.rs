@@ -134,7 +134,8 @@ impl Remote<'_> {
         place_of: &dyn Fn(&Destinations, &tree::Entry) -> Option<Place>,
         originals: &Originals,
     ) -> anyhow::Result<()> {
-        let (files, known) = (files(index), files(known));
+        let known = files(known);
+        let files = files(index);
         let has_changed = |path: &Path| {
             let [new, old] = [&files, &known].map(|all| all.get(path).map(|file| (&file.entry, file.digests)));
             new != old

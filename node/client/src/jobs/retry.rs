@@ -42,14 +42,25 @@ pub fn observe(id: IntentId, tasks: &Tasks) {
 }
 
 /// Fails if the user has edited an output of a task that is going to resume, and would send it. The task would never see the edit.
-pub fn ensure_outputs_unedited(job: &Intent, tasks: &Tasks, listing: &Listing) -> anyhow::Result<()> {
-    // With `--out .`, the worker can tell an edited input from an output.
-    if tasks.is_sweep || tasks.is_shell || tasks.out.iter().any(|out| out == ".") {
+pub async fn ensure_outputs_unedited(
+    client: &Client,
+    job: &Intent,
+    tasks: &Tasks,
+    listing: &Listing,
+) -> anyhow::Result<()> {
+    // A sweep's outputs aren't part of its input.
+    if tasks.is_sweep || tasks.is_shell {
         return Ok(());
     }
     let history = History::of_job(job.id);
     let sent = BTreeSet::from_iter(listing.files.iter().map(|file| &file.name));
-    let edited = history.edited_failures(1).into_iter().filter(|path| sent.contains(path));
+    let mut edited = history.edited_failures(1);
+    edited.retain(|path| sent.contains(path));
+    if tasks.out == ["."] && !edited.is_empty() {
+        // The worker then prefers the new version of a file that was already an input.
+        let previous = client.read(routes::record(job.id)).await?.status.inputs.pop().unwrap_or_default();
+        edited.retain(|path| !previous.files.contains_key(&layout::name_text(path)));
+    }
     let Some(edited) = list_paths("you have changed", edited, NAMED) else { return Ok(()) };
     anyhow::bail!(
         "{edited}, but {} would resume with its own versions of its outputs: add --from-start to run it in a copy of \

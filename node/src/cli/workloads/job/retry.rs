@@ -84,7 +84,7 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let resumes = checkpoints.iter().any(|checkpoint| checkpoint.resumes || args.resume);
     if let Some(listing) = listing {
         if resumes {
-            retry::ensure_outputs_unedited(&job, &tasks, &listing)?;
+            retry::ensure_outputs_unedited(&client, &job, &tasks, &listing).await?;
         }
         let input = NewInput::upload(&client, &job, &sources, listing).await?;
         // Once this job has succeeded, it would be too late.
