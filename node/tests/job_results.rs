@@ -6,6 +6,7 @@ use std::{
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     process::Stdio,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -194,6 +195,29 @@ async fn resumed_task_removes_the_outputs_that_it_deletes_and_refuses_edits_that
     assert!(refusal.stderr.contains("you have changed results/log"), "{refusal:?}");
     assert_eq!(finish(lab.program(&["job", "retry", "batch"])).await.code, Some(0));
     assert_eq!((lab.folder.join("results/early").exists(), &*lab.read("results/late")), (false, "1\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_takes_the_place_of_the_folder_that_the_task_has_replaced() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    fs::create_dir_all(lab.folder.join("model/shards")).unwrap();
+    lab.write("model/shards/0", "part\n");
+    let output = finish(lab.run("--in . --out .", "busybox rm -r model; echo merged >model")).await;
+    assert!(lab.folder.join("model").is_file(), "{output:?}");
+    assert_eq!(lab.read("model"), "merged\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scattered_folders_keep_their_times() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    for name in ["a", "b"] {
+        fs::create_dir(lab.folder.join(name)).unwrap();
+        lab.write(&format!("{name}/reads"), name);
+        fs::File::open(lab.folder.join(name)).unwrap().set_modified(UNIX_EPOCH + Duration::from_secs(1000)).unwrap();
+    }
+    let options = "--in . --each x=a,b,a --scatter --at-once 1 --keep-order";
+    let output = finish(lab.run(options, "busybox stat -c %Y {}")).await;
+    assert_eq!(output.stdout, "1000\n1000\n1000\n", "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -19,7 +19,7 @@ use rustix::{
     io::Errno,
 };
 use serde::{Deserialize, Serialize};
-use tree::{Kind, Listed, Sink, Source};
+use tree::{Kind, Listed, Root, Sink, Source};
 
 use crate::{
     Settings, clock,
@@ -265,7 +265,7 @@ impl Folder {
         let names = self.own.insert(names);
         self.sources.push(archive.to_owned());
         self.originals = Arc::default();
-        input::unpack(&[archive], &self.path)?;
+        keeping_times(&self.path, names, || input::unpack(&[archive], &self.path))?;
         for name in &*names {
             let stamp = listing::stamp(&self.path.join(name)).ok_or(io::ErrorKind::NotFound)?;
             for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
@@ -426,11 +426,13 @@ impl Folder {
 
     /// Returns the wanted parts of the input that the task has deleted.
     fn deleted(&self) -> BTreeMap<PathBuf, Option<Digest>> {
-        let is_gone = |name: &Path| {
-            let error = self.path.join(name).symlink_metadata().err();
-            matches!(error.map(|error| error.kind()), Some(io::ErrorKind::NotFound | io::ErrorKind::NotADirectory))
+        let is_gone = |name: &Path, before: &Stamp| match self.path.join(name).symlink_metadata() {
+            // A folder has to make room for whatever has taken its place.
+            Ok(now) => before.modified.is_none() && !now.is_dir(),
+            Err(error) => matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory),
         };
-        let gone = self.unpacked.iter().filter(|(name, _)| self.is_wanted(name) && self.had(name) && is_gone(name));
+        let known = self.unpacked.iter().filter(|(name, _)| self.is_wanted(name) && self.had(name));
+        let gone = known.filter(|(name, stamp)| is_gone(name, stamp));
         let sent =
             |name, stamp: &Stamp| if stamp.modified.is_some() { self.original(name)?.1.map(Some) } else { Some(None) };
         gone.filter_map(|(name, stamp)| Some((name.clone(), sent(name, stamp)?))).collect()
@@ -496,13 +498,17 @@ impl Folder {
     pub(crate) fn clear(&mut self, written: &Written) {
         if let Some(names) = self.own.take() {
             self.sources.pop();
-            for name in names {
-                for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
-                    listing.remove(&name);
+            for listing in self.initial.iter_mut().chain([&mut self.unpacked]) {
+                for name in &names {
+                    listing.remove(name);
                 }
-                // The task may have deleted it. Any other failure shows when the folder is reset.
-                let _ = fs::remove_file(self.path.join(name));
             }
+            keeping_times(&self.path, &names, || {
+                for name in &names {
+                    // The task may have deleted it. Any other failure shows when the folder is reset.
+                    let _ = fs::remove_file(self.path.join(name));
+                }
+            });
         }
         for relative in written.files.keys().rev().filter(|path| !self.before.contains_key(*path)) {
             let path = self.path.join(relative);
@@ -510,6 +516,20 @@ impl Folder {
             let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir(&path));
         }
     }
+}
+
+/// Adds or removes these files below `top`, and leaves the times of their folders as they were.
+fn keeping_times<T>(top: &Path, names: &[PathBuf], change: impl FnOnce() -> T) -> T {
+    let folders = BTreeSet::from_iter(names.iter().filter_map(|name| name.parent()));
+    let time_of = |folder| Some((folder, top.join(folder).symlink_metadata().ok()?.modified().ok()?));
+    let times = Vec::from_iter(folders.into_iter().filter_map(time_of));
+    let result = change();
+    let Ok(mut root) = Root::open(top) else { return result };
+    for (folder, time) in times {
+        // An earlier task may have given the folder to another user.
+        let _ = root.folder(folder).and_then(|opened| opened.set_modified(time));
+    }
+    result
 }
 
 fn fingerprint(file: (&PathBuf, &Stamp)) -> u64 {
