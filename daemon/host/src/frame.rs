@@ -1,8 +1,8 @@
-//! Reads a message after its length (`u32`, big-endian), from a sender that may lie about it.
+//! A message after its length (`u32`, big-endian). The sender may lie about that.
 
 use std::io::{self, ErrorKind};
 
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 /// Maximum buffer to allocate before the data arrives, even if a message claims to be longer.
 const MAX_PREALLOCATION: usize = 64 << 10;
@@ -27,4 +27,14 @@ pub async fn read(from: &mut (impl AsyncRead + Unpin), limit: u32) -> io::Result
     let mut body = Vec::with_capacity(size.min(MAX_PREALLOCATION));
     from.take(size as u64).read_to_end(&mut body).await?;
     if body.len() == size { Ok(Some(body)) } else { Err(ErrorKind::UnexpectedEof.into()) }
+}
+
+/// Writes one message of up to `limit` bytes, without flushing.
+///
+/// # Errors
+/// If the stream fails; [`TooLarge`] as invalid data.
+pub async fn write(to: &mut (impl AsyncWrite + Unpin), body: &[u8], limit: u32) -> io::Result<()> {
+    let length = u32::try_from(body.len()).ok().filter(|length| *length <= limit);
+    let length = length.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, TooLarge(body.len())))?;
+    to.write_all(&[&length.to_be_bytes(), body].concat()).await
 }

@@ -466,10 +466,7 @@ pub fn other_versions(transport: &transport::Handle) -> daemon_views::versions::
 
 /// Writes a message after its length.
 async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
-    let bytes = codec::encode(message);
-    let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MAX_MESSAGE);
-    let length = length.ok_or(io::ErrorKind::InvalidData)?;
-    to.write_all(&[&length.to_be_bytes(), bytes.as_slice()].concat()).await?;
+    daemon_host::frame::write(to, &codec::encode(message), MAX_MESSAGE).await?;
     to.flush().await
 }
 

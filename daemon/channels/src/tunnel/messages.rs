@@ -161,20 +161,20 @@ pub(super) async fn write<T: Serialize>(
     value: &T,
     limit: u32,
 ) -> Result<(), Failure> {
-    let body = codec::encode(value);
-    let too_large = || Failure::TooLarge { size: body.len(), limit: limit as usize };
-    let length = u32::try_from(body.len()).ok().filter(|length| *length <= limit).ok_or_else(too_large)?;
-    stream.write_all(&[&length.to_be_bytes(), body.as_slice()].concat()).await?;
-    Ok(())
+    frame::write(stream, &codec::encode(value), limit).await.map_err(|error| failure_of(error, limit))
 }
 
 /// Reads one message of up to `limit` bytes.
 pub(super) async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin), limit: u32) -> Result<T, Failure> {
-    let body = frame::read(stream, limit).await.map_err(|error| match error.downcast() {
-        Ok(frame::TooLarge(size)) => Failure::TooLarge { size, limit: limit as usize },
-        Err(error) => Failure::Broken(error),
-    })?;
+    let body = frame::read(stream, limit).await.map_err(|error| failure_of(error, limit))?;
     Ok(codec::decode(&body.ok_or(Failure::Broken(std::io::ErrorKind::UnexpectedEof.into()))?)?)
+}
+
+fn failure_of(error: std::io::Error, limit: u32) -> Failure {
+    match error.downcast() {
+        Ok(frame::TooLarge(size)) => Failure::TooLarge { size, limit: limit as usize },
+        Err(error) => error.into(),
+    }
 }
 
 /// Sends a verdict at once.
