@@ -1,6 +1,6 @@
 //! Computes the digest of each file that a job gets, so that its record can name a file that has changed.
 
-use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
+use std::{collections::BTreeMap, fs, io, path::Path, sync::Arc};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Digest;
@@ -18,6 +18,8 @@ use crate::{Reporter, events::Activity};
 const MAX_NAMED: usize = 100_000;
 /// The parts that are read at once, as in an upload.
 const READERS: usize = 4;
+/// A smaller file is read whole, because clearing a buffer for its stream would take longer than hashing it.
+const SMALL_FILE: u64 = 256 << 10;
 
 /// Returns the digest of each file by its name, or the target of a link.
 pub(crate) async fn of(user: &dyn Reporter, files: &[File], salt: &str) -> anyhow::Result<BTreeMap<String, String>> {
@@ -53,13 +55,20 @@ fn read_part(files: &[File], cache: Option<&Path>) -> Vec<Option<Digest>> {
     if let Some(known) = entry.as_ref().and_then(Entry::recall_files).filter(|known| known.len() == files.len()) {
         return known;
     }
-    let read = |file: &File| file.stamp.and_then(|_| fs::File::open(&file.path).and_then(Digest::of_content).ok());
+    let read = |file: &File| file.stamp.and_then(|_| digest_of(file).ok());
     let digests: Vec<_> = files.iter().map(read).collect();
     let has_read_all = files.iter().zip(&digests).all(|(file, digest)| file.stamp.is_some() == digest.is_some());
     if let Some(entry) = entry.filter(|_| has_read_all) {
         entry.store_files(&digests);
     }
     digests
+}
+
+fn digest_of(file: &File) -> io::Result<Digest> {
+    if file.size < SMALL_FILE {
+        return Ok(Digest::of(&fs::read(&file.path)?));
+    }
+    Digest::of_content(fs::File::open(&file.path)?)
 }
 
 fn by_folder(files: BTreeMap<String, String>) -> BTreeMap<String, String> {

@@ -90,8 +90,8 @@ impl Secret {
         if start.starts_with(ZIP_MAGIC) && lists_a_node(path, size)? {
             return Ok(Some(Self::Own));
         }
-        let text = String::from_utf8_lossy(&start);
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = ascii_of(start.trim_prefix("\u{feff}".as_bytes()));
+        let text = text.trim();
         if let Some(token) = formats::own_token(text) {
             return Ok(Some(if token == text { Self::Own } else { Self::Embedded }));
         }
@@ -197,8 +197,15 @@ fn read_archive(mut archive: impl Read, start: &mut Vec<u8>) -> io::Result<()> {
 fn lists_a_node(path: &Path, size: u64) -> io::Result<bool> {
     let mut names = vec![0; size.min(MAX_SEARCHED) as usize];
     fs::File::open(path)?.read_exact_at(&mut names, size.saturating_sub(MAX_SEARCHED))?;
-    let names = String::from_utf8_lossy(&names);
+    let names = ascii_of(&names);
     Ok(names.contains("node.key") && names.contains("ledger"))
+}
+
+/// Replaces all other bytes, which no secret has. Decoding compressed data as UTF-8 would take longer than uploading it.
+fn ascii_of(bytes: &[u8]) -> String {
+    const SUBSTITUTE: u8 = 0x1a;
+    let ascii = bytes.iter().map(|byte| if byte.is_ascii() { *byte } else { SUBSTITUTE });
+    String::from_utf8(ascii.collect()).unwrap_or_default()
 }
 
 fn is_tar(start: &[u8]) -> bool {

@@ -54,8 +54,9 @@ pub(super) fn is_hex(word: &str, digits: usize) -> bool {
 pub(super) fn has_private_key(text: &str) -> bool {
     let is_age_key =
         |rest: &str| rest.bytes().take_while(|letter| is_in_token(char::from(*letter))).count() >= MIN_ENCODED;
-    text.split("PRIVATE KEY").skip(1).any(is_armoured_key)
-        || text.split("AGE-SECRET-KEY-").skip(1).any(is_age_key)
+    let after = |label: &'static str| places_of(label, text).map(move |at| &text[at + label.len()..]);
+    after("PRIVATE KEY").any(is_armoured_key)
+        || after("AGE-SECRET-KEY-").any(is_age_key)
         || text.starts_with("PuTTY-User-Key-File-")
         || text.starts_with('{') && has_field(text, (r#""kty""#, &["d"]))
 }
@@ -92,11 +93,17 @@ pub(super) fn is_login(text: &str) -> bool {
 
 /// Returns whether a text has a token of a common service.
 fn has_token(text: &str) -> bool {
-    let mut places = TOKEN_PREFIXES.iter().flat_map(|prefix| text.match_indices(prefix));
+    let mut places = TOKEN_PREFIXES.iter().flat_map(|prefix| places_of(prefix, text).map(move |at| (at, prefix)));
     places.any(|(at, prefix)| {
         let word = text[at + prefix.len()..].split(|letter| !is_in_token(letter)).next().unwrap_or_default();
         !text[..at].ends_with(is_in_token) && word.split(['-', '_']).any(is_random)
     })
+}
+
+/// Most files have no match, and `contains` finds that out many times faster.
+fn places_of(mark: &str, text: &str) -> impl Iterator<Item = usize> {
+    let matches = text.contains(mark).then(|| text.match_indices(mark));
+    matches.into_iter().flatten().map(|(at, _)| at)
 }
 
 fn is_random(run: &str) -> bool {
