@@ -155,11 +155,15 @@ impl Version {
         written(self.update.write(batch, bytes), &self.store.folders.tree(self.manifest))
     }
 
-    /// Waits for the disk, and marks the folder as whole.
+    /// Completes the folder, so that containers can use it.
     pub fn finish(&self) -> Result<(), StoreError> {
+        written(self.update.finish(), &self.store.folders.tree(self.manifest))
+    }
+
+    /// Waits for the disk, and marks the finished folder as whole for later runs of the node.
+    pub fn persist(&self) -> Result<(), StoreError> {
         let folders = &self.store.folders;
         let path = folders.tree(self.manifest);
-        written(self.update.finish(), &path)?;
         // One call for the whole file system is far quicker than one for each file.
         written(File::open(&path).and_then(|folder| system::files::sync_file_system(&folder)), &path)?;
         let index = folders.tree_index(self.manifest);

@@ -98,7 +98,13 @@ impl Parts {
         let kept_for = revision.announce(missing).await;
         if let Some(arriving) = arriving {
             try_join_all((0..STREAMS).map(|_| self.receive_batches(revision, &arriving))).await?;
-            on_disk(move || arriving.version.finish()).await?;
+            let arrived = on_disk(move || arriving.version.finish().map(|()| arriving)).await?;
+            // The folder is only a cache, so its container needn't wait for the disk. The next version waits for its turn.
+            tokio::task::spawn_blocking(move || {
+                if let Err(error) = arrived.version.persist() {
+                    tracing::warn!(%manifest, %error, "cannot keep a mounted folder for later jobs");
+                }
+            });
         }
         if turn.is_some() {
             self.trees.lock().folders.entry(manifest).or_default().is_whole = true;

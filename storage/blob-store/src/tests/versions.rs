@@ -54,6 +54,7 @@ fn mount(from: &Store, to: &Store, added: &Added, base: Option<Base>) -> Result<
         version.write(batch, &from.read_content(&added.tree, batch.ranges())?)?;
     }
     version.finish()?;
+    version.persist()?;
     Ok(batches.iter().map(|batch| batch.bytes()).sum())
 }
 
