@@ -1,6 +1,7 @@
 //! Sends requests to one end of a copy, without waiting for earlier responses.
 
 use std::{
+    fs::File,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -19,6 +20,7 @@ use crate::{
     piece::{Kind, Piece, RelativePath},
     protocol::{Reply, Request, Response},
     server::Server,
+    tar_sink::TarSink,
 };
 
 /// Well within the idle timeout of providers.
@@ -65,6 +67,11 @@ impl Volumes {
     pub fn writable_folder(path: &Path) -> Self {
         let roots = [(VolumeId::ONLY, path.to_owned())].into();
         Self::local(Folders { roots, records: [].into(), write_limit: Some(u64::MAX), settled_before: None }.server())
+    }
+
+    /// Writes one volume into a tar file, which must be open for reading too. It may have the rest of an earlier attempt.
+    pub fn tar_file(file: File) -> Self {
+        Self::local(Server { source: None, sink: Some(Box::new(TarSink::new(file))) })
     }
 
     pub(crate) fn local(server: Server) -> Self {

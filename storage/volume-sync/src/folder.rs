@@ -4,14 +4,13 @@
 //! |---|---|
 //! | `source.rs`, `sink.rs` | reads a volume that may be changing; writes one that nothing else uses |
 //! | `walk.rs` | the paths that belong to a volume, and their size |
-//! | `attributes.rs`, `contents.rs` | the owner, mode and time of a file; its data |
+//! | `attributes.rs` | the owner, mode and time of a file |
 //! | `cache.rs` | the digests of files that have not changed |
 //! | `renames.rs` | the files that only have a new name |
 //! | `staging.rs` | where new files wait until they replace the old ones |
 
 mod attributes;
 mod cache;
-mod contents;
 mod renames;
 mod sink;
 mod source;
@@ -61,6 +60,7 @@ impl Folders {
     pub(crate) fn server(self) -> Server {
         let sink = self.write_limit.map(|limit| FolderSink::new(self.roots.clone(), self.records.clone(), limit));
         let sink = sink.map(|sink| Box::new(sink) as Box<dyn Sink>);
-        Server { source: Box::new(FolderSource::new(self.roots, self.records, self.settled_before)), sink }
+        let source = FolderSource::new(self.roots, self.records, self.settled_before);
+        Server { source: Some(Box::new(source)), sink }
     }
 }

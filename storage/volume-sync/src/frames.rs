@@ -19,37 +19,63 @@ use crate::Error;
 pub(crate) const MAX_ITEMS: usize = 128;
 /// Room for a list of the largest pieces, with the blocks of one request.
 const MAX_BYTES: u32 = 4 << 20;
+const HEAD: usize = size_of::<u32>();
+
+/// An encoded value after its length.
+pub(crate) struct Frame(Vec<u8>);
+
+impl Frame {
+    pub(crate) fn of(value: &impl Serialize) -> Self {
+        // The array leaves room for the length, so the value needn't be copied behind it.
+        let mut bytes = codec::encode(&([0_u8; HEAD], value));
+        let length = u32::try_from(bytes.len() - HEAD).unwrap_or(u32::MAX);
+        bytes[..HEAD].copy_from_slice(&length.to_be_bytes());
+        Self(bytes)
+    }
+
+    pub(crate) fn decode<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        codec::decode(&self.0[HEAD..]).or(Err(Error::Protocol))
+    }
+
+    pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> Result<(), Error> {
+        stream.write_all(&self.0).await.or(Err(Error::Disconnected))?;
+        stream.flush().await.or(Err(Error::Disconnected))
+    }
+
+    pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Self, Error> {
+        let mut frame = Self::zeroed(stream.read_u32().await.or(Err(Error::Disconnected))?)?;
+        stream.read_exact(&mut frame.0[HEAD..]).await.or(Err(Error::Disconnected))?;
+        Ok(frame)
+    }
+
+    fn zeroed(length: u32) -> Result<Self, Error> {
+        if length > MAX_BYTES {
+            return Err(Error::Protocol);
+        }
+        let mut bytes = vec![0; HEAD + length as usize];
+        bytes[..HEAD].copy_from_slice(&length.to_be_bytes());
+        Ok(Self(bytes))
+    }
+}
 
 pub async fn send(stream: &mut (impl AsyncWrite + Unpin), value: &impl Serialize) -> Result<(), Error> {
-    stream.write_all(&encode(value)).await.or(Err(Error::Disconnected))?;
-    stream.flush().await.or(Err(Error::Disconnected))
+    Frame::of(value).send(stream).await
 }
 
 pub async fn receive<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> Result<T, Error> {
-    let mut body = buffer(stream.read_u32().await.or(Err(Error::Disconnected))?)?;
-    stream.read_exact(&mut body).await.or(Err(Error::Disconnected))?;
-    codec::decode(&body).or(Err(Error::Protocol))
+    Frame::receive(stream).await?.decode()
 }
 
 pub(crate) fn write(output: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
-    output.write_all(&encode(value))
+    output.write_all(&Frame::of(value).0)
 }
 
 pub(crate) fn read<T: DeserializeOwned>(input: &mut impl Read) -> Result<T, Error> {
-    let mut length = [0; 4];
+    let mut length = [0; HEAD];
     input.read_exact(&mut length).or(Err(Error::Disconnected))?;
-    let mut body = buffer(u32::from_be_bytes(length))?;
-    input.read_exact(&mut body).or(Err(Error::Disconnected))?;
-    codec::decode(&body).or(Err(Error::Protocol))
-}
-
-fn encode(value: &impl Serialize) -> Vec<u8> {
-    let body = codec::encode(value);
-    [&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes(), body.as_slice()].concat()
-}
-
-fn buffer(length: u32) -> Result<Vec<u8>, Error> {
-    if length > MAX_BYTES { Err(Error::Protocol) } else { Ok(vec![0; length as usize]) }
+    let mut frame = Frame::zeroed(u32::from_be_bytes(length))?;
+    input.read_exact(&mut frame.0[HEAD..]).or(Err(Error::Disconnected))?;
+    frame.decode()
 }
 
 /// Decodes a list of at most [`MAX_ITEMS`].

@@ -12,11 +12,14 @@
 //! | `protocol.rs`, `frames.rs`, `error.rs` | the messages; their encoding; failures |
 //! | `piece.rs`, `blocks.rs` | the description of files, and of their contents |
 //! | `outline.rs` | checks that a description is a tree |
+//! | `contents.rs` | reads and writes the chunks of a file |
 //! | `folder.rs`, `folder/` | volumes in a file system |
 //! | `store.rs`, `store/` | snapshots, and tar archives of them |
+//! | `tar_sink.rs`, `tar_headers.rs` | a tar file as a sink; the headers of its entries |
 
 mod blocks;
 mod client;
+mod contents;
 mod error;
 mod folder;
 pub mod frames;
@@ -26,6 +29,8 @@ pub mod protocol;
 pub mod provider;
 mod server;
 mod store;
+mod tar_headers;
+mod tar_sink;
 #[cfg(test)]
 mod tests;
 mod transfer;

@@ -1,13 +1,16 @@
 //! A provider's end of a stream, for all drivers. The driver admits each request, and a *helper* that has the volumes mounted carries out
 //! those about files.
 
+use std::time::Duration;
+
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
     time::timeout,
 };
 
 use crate::{
-    Error, VolumeId, frames,
+    Error, VolumeId,
+    frames::Frame,
     protocol::{IDLE_TIMEOUT, Reply, Request, Response},
 };
 
@@ -25,13 +28,20 @@ pub struct Helper {
 
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
 
+/// What a driver has made of a request.
+pub enum Handling {
+    Reply(Reply),
+    /// The running helper is to carry it out.
+    PassOn,
+}
+
 /// What a driver does for one stream.
 pub trait Session: Send {
     /// Keeps other streams and the workload's start from its volumes.
     type Lock: Send;
 
-    /// Answers any request. It passes [`Request::Commit`] on to [`commit`].
-    fn respond(&mut self, request: Request) -> impl Future<Output = Response> + Send;
+    /// Takes any request. For [`Request::Commit`], it calls [`commit`].
+    fn handle(&mut self, request: &Request) -> impl Future<Output = Result<Handling, Error>> + Send;
 
     /// Returns the helper, if one has been started.
     fn running_helper(&mut self) -> Option<&mut Helper>;
@@ -54,11 +64,15 @@ impl Helper {
     }
 
     pub async fn call(&mut self, request: &Request) -> Response {
+        self.exchange(&Frame::of(request), request.timeout()).await?.decode()?
+    }
+
+    async fn exchange(&mut self, request: &Frame, limit: Duration) -> Result<Frame, Error> {
         let calling = async {
-            frames::send(&mut self.stream, request).await?;
-            frames::receive(&mut self.stream).await?
+            request.send(&mut self.stream).await?;
+            Frame::receive(&mut self.stream).await
         };
-        timeout(request.timeout(), calling).await.unwrap_or(Err(Error::Disconnected))
+        timeout(limit, calling).await.unwrap_or(Err(Error::Disconnected))
     }
 
     /// Announces the volumes that its next commit completes.
@@ -79,17 +93,27 @@ impl Helper {
 
 /// Responds to requests until the stream ends, is idle for too long, or has lost its helper.
 pub async fn serve(session: &mut impl Session, mut stream: DuplexStream) {
-    while let Ok(Ok(request)) = timeout(IDLE_TIMEOUT, frames::receive(&mut stream)).await {
-        let response = session.respond(request).await;
-        if matches!(response, Err(Error::Disconnected)) {
-            return;
-        }
-        let Ok(Ok(())) = timeout(IDLE_TIMEOUT, frames::send(&mut stream, &response)).await else { return };
+    while let Ok(Ok(frame)) = timeout(IDLE_TIMEOUT, Frame::receive(&mut stream)).await {
+        let Ok(request) = frame.decode() else { return };
+        let response = match respond(session, &request, &frame).await {
+            Ok(response) => response,
+            Err(Error::Disconnected) => return,
+            Err(error) => Frame::of(&Response::Err(error)),
+        };
+        let Ok(Ok(())) = timeout(IDLE_TIMEOUT, response.send(&mut stream)).await else { return };
+    }
+}
+
+/// Frames go to the helper and back as they are: encoding their blocks again would copy them several times.
+async fn respond(session: &mut impl Session, request: &Request, frame: &Frame) -> Result<Frame, Error> {
+    match session.handle(request).await? {
+        Handling::Reply(reply) => Ok(Frame::of(&Response::Ok(reply))),
+        Handling::PassOn => session.running_helper().ok_or(Error::Protocol)?.exchange(frame, request.timeout()).await,
     }
 }
 
 /// Completes the volumes that the helper has written.
-pub async fn commit(session: &mut impl Session) -> Response {
+pub async fn commit(session: &mut impl Session) -> Result<(), Error> {
     let lock = session.verify().await?;
     let helper = session.running_helper().ok_or(Error::Protocol)?;
     let volumes = std::mem::take(&mut helper.prepared);
@@ -107,5 +131,5 @@ pub async fn commit(session: &mut impl Session) -> Response {
             let _ = session.discard(volume).await;
         }
     }
-    Ok(Reply::Done)
+    Ok(())
 }

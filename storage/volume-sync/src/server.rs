@@ -41,22 +41,23 @@ pub(crate) trait Sink: Send {
 }
 
 pub(crate) struct Server {
-    pub(crate) source: Box<dyn Source>,
+    pub(crate) source: Option<Box<dyn Source>>,
     pub(crate) sink: Option<Box<dyn Sink>>,
 }
 
 impl Server {
     pub(crate) fn respond(&mut self, request: Request) -> Response {
-        let source = &mut self.source;
+        let source = self.source.as_mut().ok_or(Error::Protocol);
         let sink = self.sink.as_mut().ok_or(Error::ReadOnly);
         match request {
             // Only a provider's driver can pause, create or delete anything.
             Request::KeepAlive | Request::Pause | Request::Resume | Request::Declare(_) => {}
             Request::Delete(_) => return Err(Error::ReadOnly),
-            Request::List => return Ok(Reply::Listing(Listing { volumes: source.list()?, is_running: false })),
-            Request::StartScan(volume, below) => source.start_scan(volume, below)?,
-            Request::Scan { with_blocks } => return scan(&mut **source, with_blocks).map(Reply::Pieces),
+            Request::List => return Ok(Reply::Listing(Listing { volumes: source?.list()?, is_running: false })),
+            Request::StartScan(volume, below) => source?.start_scan(volume, below)?,
+            Request::Scan { with_blocks } => return scan(&mut **source?, with_blocks).map(Reply::Pieces),
             Request::Read(wanted) => {
+                let source = source?;
                 check_size(wanted.iter().map(|(_, mask)| *mask))?;
                 let blocks = wanted.iter().map(|(piece, mask)| {
                     source.read(&piece.path, piece.checked_span()?, *mask).map_err(|error| error.at(&piece.path))

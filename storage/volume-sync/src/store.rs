@@ -96,12 +96,12 @@ impl Store {
     /// Returns a sink whose commit creates or replaces a snapshot.
     pub fn sink(&self, name: &str) -> Volumes {
         let sink = StoreSink::new(self.chunks.clone(), self.snapshots.join(name));
-        Volumes::local(Server { source: Box::new(self.reader(name)), sink: Some(Box::new(sink)) })
+        Volumes::local(Server { source: None, sink: Some(Box::new(sink)) })
     }
 
     /// Listing this source verifies the whole snapshot, so a damaged one never reaches a sink, unless the store is temporary.
     pub fn source(&self, name: &str) -> Volumes {
-        Volumes::local(Server { source: Box::new(self.reader(name)), sink: None })
+        Volumes::local(Server { source: Some(Box::new(self.reader(name))), sink: None })
     }
 
     /// Returns the names of all snapshots, sorted.

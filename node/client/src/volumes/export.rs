@@ -1,13 +1,15 @@
 //! Saves a volume as a tar archive.
 
 use std::{
+    borrow::Borrow,
     io::{self, Write},
     path::Path,
 };
 
 use anyhow::Context as _;
-use daemon_schema::Volume;
-use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId};
+use daemon_schema::{Volume, VolumeState};
+use tokio::task::spawn_blocking;
+use volume_sync::{Error, Holes, Progress, Store, Transfer, VolumeId, Volumes};
 
 use super::{
     backup, meter,
@@ -42,14 +44,32 @@ pub async fn export(client: &Client, patience: Patience, volume: &Volume, output
     };
     let cannot = || format!("cannot export {}", volume.name);
     let store = staging::open(folder).with_context(cannot)?;
-    let downloaded = download(client, patience, volume, Path::new(""), &store, folder).await;
-    if downloaded.as_ref().is_err_and(|error| matches!(error.downcast_ref(), Some(Error::NotFound | Error::Incomplete)))
-    {
-        // There is nothing to resume.
+    // Later passes correct the first one if the workload runs, which needs the store.
+    let archive =
+        if volume.state == VolumeState::InUse { None } else { output.open_unfinished().with_context(cannot)? };
+    let downloaded = match &archive {
+        Some(file) => {
+            // With one sink for all attempts, no write of an earlier one can come late.
+            let sink = Volumes::tar_file(file.try_clone()?);
+            copy(client, patience, volume, Path::new(""), || &sink).await
+        }
+        None => download(client, patience, volume, Path::new(""), &store, folder).await,
+    };
+    let cannot_resume = |error: &anyhow::Error| match error.downcast_ref() {
+        Some(Error::NotFound | Error::Incomplete) => true,
+        // Other programs need the space.
+        Some(Error::DiskFull) => archive.is_some(),
+        _ => false,
+    };
+    if downloaded.as_ref().is_err_and(cannot_resume) {
         let _ = std::fs::remove_dir_all(folder);
     }
     downloaded.with_context(cannot)?;
-    save(client, output, move |to| Ok(store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, to)?)).await
+    let Some(archive) = archive else {
+        return save(client, output, move |to| Ok(store.write_tar(SNAPSHOT, VolumeId::ONLY, Holes::Zeros, to)?)).await;
+    };
+    let finishing = meter::waiting(client, "writing the archive", spawn_blocking(move || output.finish(&archive)));
+    finishing.await?.context("cannot finish the archive")
 }
 
 /// Returns a file or folder of a volume as an archive, which can be read for as long as the temporary folder exists.
@@ -74,11 +94,22 @@ pub(super) async fn download(
     store: &Store,
     folder: &Path,
 ) -> anyhow::Result<()> {
+    let copied = copy(client, patience, volume, inner, || store.sink(SNAPSHOT)).await;
+    copied.map_err(|error| error.downcast().map_or_else(|other| other, |error| staging::explain(error, folder)))
+}
+
+/// Copies the files at `inner`. Each attempt calls `sink`.
+async fn copy<S: Borrow<Volumes>>(
+    client: &Client,
+    patience: Patience,
+    volume: &Volume,
+    inner: &Path,
+    sink: impl Fn() -> S,
+) -> anyhow::Result<()> {
     let attempt = async |client: &Client, progress: &Progress| {
         let source = &remote::connect(client, volume, false).await?.below(inner);
         let volumes = &[(source.list().await?.id_of(&volume.key), VolumeId::ONLY)];
-        let copied = Transfer { source, sink: &store.sink(SNAPSHOT), volumes, progress }.run().await;
-        copied.map_err(|error| staging::explain(error, folder))
+        Ok(Transfer { source, sink: sink().borrow(), volumes, progress }.run().await?)
     };
     staging::note_skipped(client, &patience.retry(client, &format!("copying {}", volume.name), attempt).await?);
     Ok(())
@@ -86,7 +117,6 @@ pub(super) async fn download(
 
 async fn save(
     client: &Client,
-
     output: Output,
     content: impl FnOnce(&mut dyn Write) -> anyhow::Result<()> + Send + 'static,
 ) -> anyhow::Result<()> {

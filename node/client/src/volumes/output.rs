@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, DirBuilder, File},
-    io::{BufWriter, Write},
+    io::{self, BufWriter, Write},
     os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
@@ -14,6 +14,8 @@ use crate::error::WrongUsage;
 
 /// Bytes that are written at once.
 const BUFFER: usize = 256 << 10;
+/// The name of the archive until it is complete.
+const UNFINISHED: &str = "unfinished";
 
 pub enum Output {
     /// Standard output, a pipe or a device.
@@ -50,19 +52,27 @@ impl Output {
         Ok(Self::File { path, partial, compresses: matches!(extension, "gz" | "tgz") })
     }
 
+    /// Opens the archive for writing in any order, with what an earlier attempt has left. Only a plain tar file allows that.
+    pub(super) fn open_unfinished(&self) -> io::Result<Option<File>> {
+        match self {
+            Self::File { partial, compresses: false, .. } => open_unfinished(partial).map(Some),
+            Self::File { compresses: true, .. } | Self::Stream(_) => Ok(None),
+        }
+    }
+
     /// Writes the archive. This blocks.
-    pub fn write(self, content: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    pub fn write(mut self, content: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<()> {
         let fill = |to: &mut dyn Write| {
             let mut buffered = BufWriter::with_capacity(BUFFER, to);
             content(&mut buffered)?;
             anyhow::Ok(buffered.flush()?)
         };
-        let (path, partial, compresses) = match self {
-            Self::Stream(mut stream) => return fill(&mut stream),
-            Self::File { path, partial, compresses } => (path, partial, compresses),
+        let (partial, compresses) = match &mut self {
+            Self::Stream(stream) => return fill(stream),
+            Self::File { partial, compresses, .. } => (&*partial, *compresses),
         };
-        let unfinished = partial.join("unfinished");
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
+        let mut file = open_unfinished(partial)?;
+        file.set_len(0)?;
         let filled = if compresses {
             let mut encoder = GzEncoder::new(&file, Compression::fast());
             fill(&mut encoder).and_then(|()| Ok(encoder.try_finish()?))
@@ -70,12 +80,22 @@ impl Output {
             fill(&mut file)
         };
         // The disk may be full.
-        filled.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
-        file.sync_all()?;
-        fs::rename(unfinished, &path)?;
+        filled.inspect_err(|_| drop(fs::remove_file(partial.join(UNFINISHED))))?;
+        self.finish(&file)
+    }
+
+    /// Gives the complete archive its name. This blocks.
+    pub(super) fn finish(self, archive: &File) -> anyhow::Result<()> {
+        let Self::File { path, partial, .. } = self else { return Ok(()) };
+        archive.sync_all()?;
+        fs::rename(partial.join(UNFINISHED), &path)?;
         File::open(partial.join(".."))?.sync_all()?;
         Ok(fs::remove_dir_all(partial)?)
     }
+}
+
+fn open_unfinished(partial: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(partial.join(UNFINISHED))
 }
 
 #[cfg(test)]

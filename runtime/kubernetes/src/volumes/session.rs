@@ -12,8 +12,8 @@ use driver::{CallError, Stream};
 use k8s_openapi::api::core::v1::Pod;
 use rear_proto::wire::codec;
 use tokio::sync::OwnedMutexGuard;
-use volume_sync::protocol::{Reply, Request, Response};
-use volume_sync::provider::{self, BUFFER};
+use volume_sync::protocol::{Reply, Request};
+use volume_sync::provider::{self, BUFFER, Handling};
 use volume_sync::{Error, Folders, Listing, VolumeId, VolumeInfo};
 
 use super::changes::{Declared, claims_for, is_mounted};
@@ -273,12 +273,13 @@ impl Session {
 impl provider::Session for Session {
     type Lock = OwnedMutexGuard<()>;
 
-    async fn respond(&mut self, request: Request) -> Response {
-        match &request {
+    async fn handle(&mut self, request: &Request) -> Result<Handling, Error> {
+        match request {
             Request::KeepAlive => {}
             Request::List => {
                 let listing = self.list().await?;
-                return Ok(if listing.is_running { Reply::Unpausable(listing) } else { Reply::Listing(listing) });
+                let reply = if listing.is_running { Reply::Unpausable(listing) } else { Reply::Listing(listing) };
+                return Ok(Handling::Reply(reply));
             }
             Request::Declare(volumes) => {
                 self.declared = Some(volumes.iter().map(|volume| (VolumeId::of(&volume.0), volume.clone())).collect());
@@ -293,23 +294,23 @@ impl provider::Session for Session {
             Request::Swap => return Err(Error::Protocol),
             // No volume was prepared.
             Request::Commit if self.server.is_none() => {}
-            Request::Commit => return provider::commit(self).await,
+            Request::Commit => provider::commit(self).await?,
             Request::StartScan(volume, _) => {
                 let stored = self.claims().await?.current;
                 let found = stored.iter().find_map(|claim| claim.get(*volume)).ok_or(Error::NotFound)?;
                 if found.is_incomplete {
                     return Err(Error::Incomplete);
                 }
-                return self.server().await?.stream.call(&request).await;
+                return self.server().await.map(|_| Handling::PassOn);
             }
             Request::Scan { .. }
             | Request::Read(_)
             | Request::StartPass(_)
             | Request::Offer(_)
             | Request::Write(_)
-            | Request::EndPass => return self.running_helper().ok_or(Error::Protocol)?.call(&request).await,
+            | Request::EndPass => return Ok(Handling::PassOn),
         }
-        Ok(Reply::Done)
+        Ok(Handling::Reply(Reply::Done))
     }
 
     fn running_helper(&mut self) -> Option<&mut provider::Helper> {

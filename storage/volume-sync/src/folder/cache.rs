@@ -8,8 +8,10 @@ use std::{
 
 use system::files::{Stamp, has_reliable_times};
 
-use super::contents;
-use crate::blocks::{CHUNK, Digests};
+use crate::{
+    blocks::{CHUNK, Digests},
+    contents,
+};
 
 /// 32 GiB of files, in about 80 MiB of memory.
 const MAX_CHUNKS: usize = 1 << 17;

@@ -6,6 +6,7 @@ use std::{
     io,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use durable::atomic;
@@ -14,14 +15,14 @@ use tree::{Root, Source};
 
 use super::{
     attributes::{self, keeping_time, remove_keeping_time},
-    contents,
     renames::Renames,
     staging::{self, STAGING_FOLDER},
     walk::{Walk, allocated, has_data, measure},
 };
 use crate::{
     Error, VolumeId,
-    blocks::{BLOCK, Blocks, CHUNK, Digests, Hash, Mask},
+    blocks::{BLOCK, Blocks, CHUNK, Digests, Mask},
+    contents,
     outline::{LEAST_FILE, Outline},
     piece::{Kind, KnownChunks, Piece, RelativePath, Span},
     server::Sink,
@@ -60,6 +61,8 @@ struct Pass {
     before: KnownChunks,
     after: KnownChunks,
     renames: Renames,
+    /// The file that was used last. Its blocks usually follow its offer at once.
+    open: Option<(RelativePath, Arc<File>)>,
     /// Where the current file comes from.
     origin: Origin,
     /// The number of blocks that were asked for, but have not arrived.
@@ -201,6 +204,7 @@ impl Sink for FolderSink {
             before: self.prepared.get_mut(&volume).ok_or(Error::Protocol)?.take().unwrap_or_default(),
             after: KnownChunks::default(),
             renames: Renames::default(),
+            open: None,
             origin: Origin::Kept,
             missing: 0,
             is_cleared: false,
@@ -218,11 +222,8 @@ impl Sink for FolderSink {
                 return Err(Error::Protocol);
             }
             pass.missing = pass.missing.checked_sub(blocks.mask.count().into()).ok_or(Error::Protocol)?;
-            let file = pass.files.root().file(&piece.path, OFlags::WRONLY)?;
-            blocks.unpack(Hash::Blake3, |offset, run| {
-                let length = run.len().min(span.length() as usize - offset);
-                Ok(file.write_all_at(&run[..length], span.start + offset as u64)?)
-            })?;
+            let file = pass.file(&piece.path)?;
+            contents::write(&file, span.start, span.length(), &blocks)?;
             pass.after.insert(&piece.path, span, blocks.digests.id());
             attributes::apply(&file, &piece.attributes)
         })
@@ -292,6 +293,16 @@ impl Pass {
         Ok(Mask::default())
     }
 
+    /// Opens a file that has been offered. A pass never replaces such a file.
+    fn file(&mut self, path: &RelativePath) -> io::Result<Arc<File>> {
+        if let Some((_, file)) = self.open.as_ref().filter(|(open, _)| open == path) {
+            return Ok(Arc::clone(file));
+        }
+        let file = Arc::new(self.files.root().file(path, OFlags::RDWR)?);
+        self.open = Some((path.clone(), Arc::clone(&file)));
+        Ok(file)
+    }
+
     /// Keeps the file or folder at the piece's path, or replaces whatever else is there.
     fn create(&mut self, piece: &Piece) -> Result<Origin, Error> {
         let Piece { path, attributes, kind } = piece;
@@ -322,7 +333,11 @@ impl Pass {
         }
         keeping_time(&folder, || match kind {
             Kind::Folder => Ok(mkdirat(&folder, name, Mode::RWXU)?),
-            Kind::File(_) => self.files.root().file(path, OFlags::CREATE | OFlags::EXCL).map(drop),
+            Kind::File(_) => {
+                let file = self.files.root().file(path, OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)?;
+                self.open = Some((path.clone(), Arc::new(file)));
+                Ok(())
+            }
             Kind::Symlink(target) => {
                 symlinkat(target.as_slice(), &folder, name)?;
                 attributes.plain().apply_to_symlink(&folder, name)
@@ -337,7 +352,7 @@ impl Pass {
     }
 
     fn compare(&mut self, Piece { path, attributes, .. }: &Piece, span: &Span) -> Result<Mask, Error> {
-        let file = self.files.root().file(path, OFlags::RDWR)?;
+        let file = self.file(path)?;
         if file.metadata()?.len() != span.file_size {
             file.set_len(span.file_size)?;
         }

@@ -13,12 +13,12 @@ use tree::{Extended, Listed};
 use super::{
     RECORD,
     cache::Cache,
-    contents,
     walk::{Walk, measure_readable},
 };
 use crate::{
     Error, VolumeId, VolumeInfo,
     blocks::{BLOCK, Blocks, CHUNK, Digests, Mask},
+    contents,
     piece::{Attributes, Kind, Piece, RelativePath, Span},
     protocol::Scanned,
     server::Source,

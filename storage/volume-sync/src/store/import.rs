@@ -183,7 +183,7 @@ impl Entries {
             }
             let in_one_piece = before.filter(|before| offset.get() == Some(before + span.length()));
             match self.chunks.archive.as_ref().zip(in_one_piece) {
-                Some((archive, offset)) => archive.insert(span.digests.id(), offset),
+                Some((archive, offset)) => archive.insert(span.digests.id(), offset, &chunk),
                 // If the other thread has failed, its error replaces this one.
                 None => to_store.send((span.digests.clone(), chunk)).or(Err(Error::Disconnected))?,
             }

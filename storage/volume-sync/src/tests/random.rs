@@ -58,7 +58,7 @@ async fn interrupt(source: &TempDir, target: &TempDir, bytes: u64) {
 #[tokio::main(flavor = "current_thread")]
 async fn run(seed: u64) {
     let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-    let [source, resumed, followed, restored, stored, outside] = folders();
+    let [source, resumed, followed, restored, stored, exported, outside] = folders();
     let untouched = describe(&outside);
     let store = Store::open(stored.path(), 0).unwrap();
     // This sink remembers its earlier passes.
@@ -80,6 +80,17 @@ async fn run(seed: u64) {
         store.write_tar("backup", ONLY, Holes::LeftOut, &mut archive).unwrap();
         store.read_tar("archive", archive.as_slice(), 0).unwrap();
         copy(&store.source("archive"), &local(&restored)).await.unwrap();
+
+        // The file has the archive of the previous round, up to a random place.
+        let path = exported.path().join("data.tar");
+        let file = || fs::File::options().read(true).write(true).create(true).truncate(false).open(&path).unwrap();
+        file().set_len(rng.random_range(..=file().metadata().unwrap().len())).unwrap();
+        copy(&reader, &Volumes::tar_file(file())).await.unwrap();
+        assert_eq!(copy(&reader, &Volumes::tar_file(file())).await, Ok(0));
+        archive.clear();
+        store.write_tar("backup", ONLY, Holes::Zeros, &mut archive).unwrap();
+        assert!(fs::read(&path).unwrap() == archive);
+
         for copied in [&resumed, &followed, &restored] {
             assert_eq!(describe(copied), describe(&source));
         }

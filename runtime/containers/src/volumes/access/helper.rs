@@ -21,6 +21,8 @@ use crate::volumes::notes::{Note, record_in_helper};
 
 /// Far longer than the granularity of timestamps, and than a single write.
 const SETTLING_SECONDS: u64 = 60;
+/// Keeps glibc from returning the buffers of each request to the kernel, which would then clear new pages for the next one.
+const KEEP_HEAP: &str = "MALLOC_TOP_PAD_=16777216";
 
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
@@ -46,6 +48,7 @@ impl Engine {
         let folder = self.folder.join(&name);
         let volumes: Vec<_> = plan.volumes.iter().map(|volume| self.volume_by_id(plan.id, *volume)).collect();
         let mut settings = settings::server(plan.program, plan.args, &folder, &volumes);
+        settings.env = Some(vec![KEEP_HEAP.to_owned()]);
         settings.labels = Some(self.labels(plan.id, ""));
         settings.network_disabled = self.skips_network().then_some(true);
         let host = settings.host_config.get_or_insert_default();

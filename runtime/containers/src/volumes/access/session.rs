@@ -13,8 +13,8 @@ use tokio::process::Child;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use volume_sync::protocol::{Reply, Request, Response};
-use volume_sync::provider::{self, BUFFER};
+use volume_sync::protocol::{Reply, Request};
+use volume_sync::provider::{self, BUFFER, Handling};
 use volume_sync::{Error, Listing, VolumeId};
 
 use super::helper::{Helper, HelperPlan};
@@ -304,13 +304,13 @@ impl Session {
 impl provider::Session for Session {
     type Lock = OwnedMutexGuard<()>;
 
-    async fn respond(&mut self, request: Request) -> Response {
+    async fn handle(&mut self, request: &Request) -> Result<Handling, Error> {
         if self.paused_at.is_some_and(|since| now() - since > PAUSE_TIMEOUT) {
             self.resume().await?;
         }
-        match &request {
+        match request {
             Request::KeepAlive | Request::Declare(_) => {}
-            Request::List => return self.list().await.map(Reply::Listing),
+            Request::List => return Ok(Handling::Reply(Reply::Listing(self.list().await?))),
             Request::Delete(volume) => self.delete(*volume).await?,
             Request::Pause => self.pause().await?,
             Request::Resume => self.end_pause().await?,
@@ -332,9 +332,9 @@ impl provider::Session for Session {
             | Request::StartPass(_)
             | Request::Offer(_)
             | Request::Write(_)
-            | Request::EndPass => return self.helper().await?.call(&request).await,
+            | Request::EndPass => return self.helper().await.map(|_| Handling::PassOn),
         }
-        Ok(Reply::Done)
+        Ok(Handling::Reply(Reply::Done))
     }
 
     fn running_helper(&mut self) -> Option<&mut provider::Helper> {
