@@ -78,9 +78,9 @@ async fn compare(sandbox: &Sandbox, lab: &Node) -> anyhow::Result<Vec<Row>> {
 
     let folder = sandbox.path().join("job");
     fs::create_dir(&folder)?;
-    // A job leaves out Python's caches, so rsync must not get them either.
+    // A job leaves out Python's caches, and asks about the private keys of its tests, so rsync must not get them either.
     let copy = "import shutil, sysconfig; shutil.copytree(sysconfig.get_path('stdlib'), 'data', \
-                ignore=shutil.ignore_patterns('site-packages', '__pycache__'), ignore_dangling_symlinks=True)";
+                ignore=shutil.ignore_patterns('site-packages', '__pycache__', '*.pem'), ignore_dangling_symlinks=True)";
     output(Command::new("python3").args(["-c", copy]).current_dir(&folder)).await?;
 
     // Only the first job creates images and folders.
