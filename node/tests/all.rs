@@ -8,6 +8,7 @@ mod borders;
 mod client_alone;
 mod compiling;
 mod compose;
+mod compose_agreement;
 mod compose_pods;
 mod connections;
 mod containers;

@@ -9,7 +9,7 @@ use crate::{
 };
 use rear_proto::workload::Restart;
 
-const KEYS: &str = "version name include services networks volumes secrets configs models";
+const KEYS: &str = "version name include services networks volumes secrets configs models jobs";
 
 /// Returns the intent and its bundles.
 pub(crate) fn read(
@@ -19,6 +19,11 @@ pub(crate) fn read(
     random: &mut dyn FnMut() -> [u8; 32],
 ) -> Option<(Intent, Vec<Vec<u8>>)> {
     top.check_keys(KEYS);
+    if let Some(jobs) = top.get("jobs").filter(keys::has_effect) {
+        jobs.refuse(
+            "jobs in compose files aren't supported: remove them, and submit each one as a Kubernetes Job or CronJob",
+        );
+    }
     let chosen = choose(top, project);
     if chosen.is_empty() {
         top.refuse("there is nothing to run: add a service, or select a profile with '--profile'");

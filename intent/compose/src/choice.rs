@@ -10,7 +10,10 @@ use crate::{
 };
 
 /// The names that Compose tries, in its order.
-const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+/// The same for the file that is merged into it, whichever name that has.
+const OVERRIDE_NAMES: [&str; 4] =
+    ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 
 /// Returns whether a text is a compose file, or is meant to be one.
 pub fn is_compose(text: &str) -> bool {
@@ -67,8 +70,7 @@ fn chosen(folder: &Path, machine: &dyn Machine) -> Vec<PathBuf> {
 /// Returns the file that Compose merges into one with a usual name.
 pub(crate) fn override_of(file: &Path, machine: &dyn Machine) -> Option<PathBuf> {
     NAMES.iter().find(|name| file.ends_with(name))?;
-    let paths = ["override.yaml", "override.yml"].map(|ending| file.with_extension(ending));
-    paths.into_iter().find(|path| exists(path, machine))
+    OVERRIDE_NAMES.iter().map(|name| file.with_file_name(name)).find(|path| exists(path, machine))
 }
 
 fn exists(path: &Path, machine: &dyn Machine) -> bool {

@@ -24,8 +24,8 @@ pub(crate) struct Small {
 }
 
 impl Small {
-    /// Whatever a pod can take along.
-    pub(crate) const USUAL: Self = Self { files: MAX_FILES, bytes: MAX_BUNDLE as u64 };
+    /// Whatever a pod can take along, beside the [list of their owners](Machine::access_list).
+    pub(crate) const USUAL: Self = Self { files: MAX_FILES - 1, bytes: MAX_BUNDLE as u64 };
     /// For applications whose mounts are too large for a pod together.
     pub(crate) const CROWDED: Self = Self { files: 32, bytes: 256 << 10 };
 }

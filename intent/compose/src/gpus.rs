@@ -87,7 +87,11 @@ fn reserved(service: &Field<'_>) -> Option<Request> {
         Some(all) if matches!(all.item.value, Value::Text(_)) => entries.push(all),
         Some(_) | None => entries.extend(service.list("gpus")),
     }
-    for entry in &entries {
+    for entry in entries.iter().filter(|entry| entry.is_map()) {
+        entry.check_keys("capabilities count device_ids driver options");
+        if let Some(options) = entry.get("options").filter(keys::has_effect) {
+            options.refuse("the provider sets up its GPUs: remove this key");
+        }
         if entry.word("driver").is_some() && vendor(entry).is_none() {
             entry.refuse("GPUs of this vendor can't be selected: use the driver nvidia, amd or intel");
         }

@@ -25,9 +25,21 @@ const NOTED: [(&str, &str); 3] = [
     ("mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "use 'mem_limit' to set the limit"),
 ];
 
+const PROCESSES: &str = "the provider limits the number of processes";
+
+/// The keys that aren't supported, but whose effect a file can have in another way.
+const REPLACEABLE: [(&str, &str); 2] = [
+    (
+        "pre_start",
+        "pre-start hooks aren't supported: make each one a service, and wait for it with 'depends_on' and the \
+         condition service_completed_successfully",
+    ),
+    ("umask", "this key isn't supported: remove it, and start the program with sh -c 'umask 0027 && exec PROGRAM'"),
+];
+
 const REFUSED: [(&str, &str); 11] = [
     ("userns_mode", "the provider chooses how user ids are mapped"),
-    ("pids_limit", "the provider limits the number of processes"),
+    ("pids_limit", PROCESSES),
     ("storage_opt", "only 'disk' in 'x-tombolo' limits the files outside volumes"),
     ("sysctls", "containers cannot change kernel settings"),
     ("domainname mac_address uts", "the provider sets up the network"),
@@ -40,7 +52,7 @@ const REFUSED: [(&str, &str); 11] = [
 ];
 
 pub(crate) fn check(name: &str, service: &Field<'_>) {
-    let listed = NOTED.iter().chain(&REFUSED).map(|(keys, _)| *keys);
+    let listed = NOTED.iter().chain(&REPLACEABLE).chain(&REFUSED).map(|(keys, _)| *keys);
     service.check_keys(&[READ, CHECKED, IGNORED].into_iter().chain(listed).collect::<Vec<_>>().join(" "));
     let present = |keys: &'static str| keys.split_whitespace().filter_map(|key| service.get(key)).filter(has_effect);
     for (keys, why) in NOTED {
@@ -48,6 +60,12 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
     }
     for (keys, why) in REFUSED {
         present(keys).for_each(|field| refuse(name, &field, why));
+    }
+    for (keys, text) in REPLACEABLE {
+        present(keys).for_each(|field| field.refuse_service(name, text));
+    }
+    if let Some(field) = service.at(&["deploy", "resources", "limits", "pids"]).filter(has_effect) {
+        refuse(name, &field, PROCESSES);
     }
     if let Some(field) = service.get("privileged").filter(|_| service.is_set("privileged")) {
         refuse(name, &field, "privileged containers aren't supported");

@@ -13,8 +13,8 @@ use crate::{
     context::Context,
     field::Field,
     machine::plain,
-    merge::{lengthen, merge},
-    tree::{self, Item, Origin, Value},
+    merge::{lengthen, merge, over},
+    tree::{self, Item, Origin, Rule, Value},
     variables::{Use, Variables},
 };
 
@@ -25,7 +25,7 @@ const MAX_FILES: usize = 256;
 /// The most services of a file, with those of all profiles. Each `extends` searches them.
 const MAX_SERVICES: usize = 1024;
 /// The parts of a project that `include` takes over.
-const SECTIONS: [&str; 5] = ["services", "volumes", "networks", "secrets", "configs"];
+const SECTIONS: [&str; 6] = ["services", "jobs", "volumes", "networks", "secrets", "configs"];
 
 pub(crate) struct Loader<'a> {
     cx: &'a Context<'a>,
@@ -44,8 +44,8 @@ impl<'a> Loader<'a> {
         let parsed: Vec<_> = files.into_iter().map(|(origin, text)| self.parse(origin, &text)).collect();
         let mut merged: Option<Item> = None;
         for mut file in parsed.into_iter().collect::<Option<Vec<_>>>()? {
-            self.extend_all(&mut file);
             self.include(&mut file, depth);
+            self.extend_all(&mut file);
             match &mut merged {
                 Some(merged) => merge(merged, file, ""),
                 None => merged = Some(file),
@@ -62,7 +62,7 @@ impl<'a> Loader<'a> {
             cx.report.refuse(error, at.map(|(line, column)| format!("line {line}, column {column}")));
         });
         let mut file =
-            Item { value: Value::Map(Vec::new()), origin: Rc::clone(&origin), line: None, rule: tree::Rule::Merge };
+            Item { value: Value::Map(Vec::new()), origin: Rc::clone(&origin), line: None, rule: Rule::Merge };
         for document in documents.ok()? {
             let mut item = Item::read(&document, &origin, cx);
             if !matches!(item.value, Value::Map(_)) {
@@ -136,11 +136,7 @@ impl<'a> Loader<'a> {
         let file = other.as_deref().unwrap_or(file);
         let base = file.get("services").and_then(|services| services.get(base_name));
         let base = extends.ok(base.ok_or_else(|| format!("{} has no service '{base_name}'", file.origin.name)))?;
-        let mut merged = self.extended(file, base_name, base, depth + 1)?;
-        merged.origin = Rc::clone(&own.origin);
-        merged.line = own.line;
-        merge(&mut merged, own, "");
-        Some(merged)
+        Some(over(self.extended(file, base_name, base, depth + 1)?, own))
     }
 
     fn base(&mut self, field: &Field<'_>) -> Option<Rc<Item>> {
@@ -157,7 +153,7 @@ impl<'a> Loader<'a> {
         Some(file)
     }
 
-    /// Adds the services and other parts of included projects, unless the file has their names.
+    /// Adds the services and other parts of included projects. What the file has under the same name is merged into them.
     fn include(&mut self, file: &mut Item, depth: usize) {
         let Some(include) = file.take("include") else { return };
         let name = include.origin.name.clone();
@@ -171,13 +167,11 @@ impl<'a> Loader<'a> {
                 ));
             }
             let Some(mut project) = self.included(&entry, depth) else { continue };
+            project.clear_rules();
             for key in SECTIONS {
-                let Some(mut section) = project.take(key) else { continue };
-                if let (Some(own), Value::Map(entries)) = (file.get_mut(key), &mut section.value) {
-                    entries.retain(|(name, _)| own.get(name).is_none());
+                if let Some(section) = project.take(key) {
+                    import(file, key, section);
                 }
-                let addition = section.with(Value::Map(vec![(key.to_owned(), section.clone())]));
-                merge(file, addition, "");
             }
         }
     }
@@ -212,4 +206,18 @@ impl<'a> Loader<'a> {
         }
         self.project(texts, depth + 1)
     }
+}
+
+/// Adds the entries of an included project's section to that of a file, after the file's own.
+fn import(file: &mut Item, key: &str, mut section: Item) {
+    if let Value::Map(entries) = &mut section.value {
+        for (name, own) in file.get_mut(key).into_iter().flat_map(Item::entries_mut) {
+            let Some(at) = entries.iter().position(|(other, _)| other == name) else { continue };
+            let (_, included) = entries.remove(at);
+            // A tag can't remove an included service.
+            *own = if own.rule == Rule::Reset { included } else { over(included, own.clone()) };
+        }
+    }
+    let addition = section.with(Value::Map(vec![(key.to_owned(), section.clone())]));
+    merge(file, addition, "");
 }

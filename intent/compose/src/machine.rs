@@ -23,6 +23,12 @@ pub trait Machine {
     /// Returns the files, links and empty folders that travel when a folder is mounted, by their paths in it. Errors are whole messages.
     fn mounted(&self, folder: &Path, permitted: &Permitted) -> Result<Vec<(PathBuf, Member)>, String>;
 
+    /// Returns the name and the content of the file that tells a provider the owners and permissions in a writable mount; `None`
+    /// if they are the default ones. Errors are whole messages.
+    fn access_list(&self, _: &Path, _: &Permitted) -> Result<Option<(&'static str, Vec<u8>)>, String> {
+        Ok(None)
+    }
+
     /// Returns whether files that containers wrote have come home to a mounted path.
     fn has_come_home(&self, _: &Path) -> bool {
         false

@@ -25,6 +25,13 @@ const TIME_ZONE: [&str; 3] = ["/etc/localtime", "/etc/timezone", "/usr/share/zon
 /// Endings of names that stand for files; folders have others, as in `conf.d` and `example.org`.
 const FILE_ENDINGS: &str = "cer cfg cnf conf crt db env html ini js json key log lua pem php properties py rb sh sock sql \
     sqlite toml txt xml yaml yml";
+/// The keys of the options for each type of mount.
+const OPTIONS: [(&str, &str); 4] = [
+    ("bind", "create_host_path propagation recursive selinux"),
+    ("image", "subpath"),
+    ("tmpfs", "mode size"),
+    ("volume", "labels nocopy subpath"),
+];
 
 #[derive(Clone)]
 pub(crate) struct Mounted<'a> {
@@ -95,6 +102,13 @@ pub(crate) fn plain_target(target: &str) -> String {
     plain(&Path::new("/").join(target)).display().to_string()
 }
 
+/// Returns the folder that an entry of the type `image` mounts, unless that is the whole item.
+pub(crate) fn image_subpath(entry: &Field<'_>) -> Option<String> {
+    let options = entry.get("image").filter(|_| entry.word("type") == Some("image"))?;
+    let path = plain_target(options.word("subpath")?);
+    Some(path.trim_start_matches('/').to_owned()).filter(|path| !path.is_empty())
+}
+
 /// Splits the short form into source, target and options.
 fn split(text: &str) -> (&str, &str, &str) {
     let has_drive = matches!(text.as_bytes(), [letter, b':', b'\\', ..] if letter.is_ascii_alphabetic());
@@ -161,6 +175,7 @@ fn memory(size: Option<u64>) -> Source {
 fn entry<'a>(field: &Field<'a>) -> Option<Entry<'a>> {
     if field.is_map() {
         field.check_keys("type source target read_only bind volume tmpfs image consistency");
+        check_options(field);
         field.required("target")?.text()?;
         let kind = field.required("type")?.text()?;
         let source = field.word("source").unwrap_or_default();
@@ -177,6 +192,22 @@ fn entry<'a>(field: &Field<'a>) -> Option<Entry<'a>> {
     let is_path = source.starts_with(['.', '~', '/']) || source.contains('\\');
     let has = |wanted| options.split(',').any(|option| option == wanted);
     Some(Entry { kind: if is_path { "bind" } else { "volume" }, source, read_only: has("ro"), copies: !has("nocopy") })
+}
+
+/// Checks the options that an entry in the long form has for its type.
+fn check_options(entry: &Field<'_>) {
+    for (kind, keys) in OPTIONS {
+        entry.get(kind).inspect(|options| options.check_keys(keys));
+    }
+    if let Some(field) = entry.at(&["bind", "recursive"]).filter(|field| field.text() == Some("disabled")) {
+        field.refuse("the folder is sent with everything in it: remove this key, and list the rest in .tomboloignore");
+    }
+    if let Some(field) = entry.at(&["bind", "propagation"]) {
+        field.note("left out: the container gets a copy of the folder");
+    }
+    if let Some(field) = entry.at(&["tmpfs", "mode"]) {
+        field.note("left out: every user of the container can write to the folder");
+    }
 }
 
 fn volume(
@@ -271,7 +302,8 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
     let Some(found) = field.ok(cx.find(&path))? else {
         let is_file =
             path.extension().is_some_and(|ending| FILE_ENDINGS.split_whitespace().any(|known| ending == known));
-        if is_file || written.ends_with("file") || written.ends_with("/.env") {
+        let must_exist = field.get("bind").and_then(|bind| bind.flag("create_host_path")) == Some(false);
+        if must_exist || is_file || written.ends_with("file") || written.ends_with("/.env") {
             return field.ok(Err(format!("{written} doesn't exist: create it")));
         }
         return Some(Source::Kept { store: Store::Folder(plain(&path)), size, start: Start::Missing });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use intent::{Component, DEFAULT_SEGMENT, NO_HOSTS, is_alias};
 
-use crate::{field::Field, groups::Group, service::Service};
+use crate::{field::Field, groups::Group, keys, service::Service};
 
 /// The segment of `network_mode: bridge`. No network of a file can have this name.
 const BRIDGE: &str = "(bridge)";
@@ -58,6 +58,7 @@ fn read(service: &Field<'_>, top: &Field<'_>) -> Membership {
         }
         Some(_) | None => {}
     }
+    listed.iter().for_each(|(_, entry)| check_entry(entry));
     if listed.is_empty() {
         listed.push((DEFAULT_SEGMENT, service.clone()));
     }
@@ -81,13 +82,22 @@ fn read(service: &Field<'_>, top: &Field<'_>) -> Membership {
     membership
 }
 
-/// Reads a service's entry for one network.
-fn read_aliases(entry: &Field<'_>) -> Vec<String> {
-    for address in ["ipv4_address", "ipv6_address", "link_local_ips"].iter().filter_map(|key| entry.get(key)) {
-        if crate::keys::has_effect(&address) {
-            address.refuse("a service cannot choose its address: remove it, and use the service's name instead");
-        }
+/// Checks a service's entry for one network.
+fn check_entry(entry: &Field<'_>) {
+    const ADDRESSES: &str = "ipv4_address ipv6_address link_local_ips";
+    const INTERFACE: &str = "driver_opts interface_name mac_address";
+    entry.check_keys(&[ADDRESSES, INTERFACE, "aliases gw_priority priority use_service_name_alias"].join(" "));
+    let present = |keys: &'static str| keys.split(' ').filter_map(|key| entry.get(key)).filter(keys::has_effect);
+    for address in present(ADDRESSES) {
+        address.refuse("a service cannot choose its address: remove it, and use the service's name instead");
     }
+    present(INTERFACE).for_each(|field| field.refuse("the provider sets up the network: remove this key"));
+    if let Some(field) = entry.get("use_service_name_alias").filter(|_| !entry.is_set("use_service_name_alias")) {
+        field.refuse("a service is always reachable by its name: remove this key, or rename the service");
+    }
+}
+
+fn read_aliases(entry: &Field<'_>) -> Vec<String> {
     let alias = |field: &Field<'_>| {
         let name = field.text().filter(|name| !name.is_empty())?.to_lowercase();
         if !is_alias(&name) {
@@ -107,6 +117,12 @@ fn check_network(network: &Field<'_>) {
             "services cannot join a network outside the workload: remove 'external', and put the services that they \
              need into this file",
         );
+    }
+    if let Some(field) = network.get("enable_ipv4").filter(|_| !network.is_set("enable_ipv4")) {
+        field.refuse("services reach each other over IPv4: remove this key");
+    }
+    if let Some(field) = network.get("enable_ipv6").filter(|_| network.is_set("enable_ipv6")) {
+        field.note("left out: services reach each other over IPv4");
     }
     if let Some((field, driver)) = network.get("driver").zip(network.word("driver"))
         && !matches!(driver, "bridge" | "overlay" | "default")

@@ -38,6 +38,9 @@ pub(crate) fn resolve<'a>(services: &mut [Service<'a>], top: &Field<'a>, without
         }
         for (name, field) in own.map("depends_on") {
             field.check_keys("condition required restart");
+            if let Some(restart) = field.get("restart").filter(|_| field.is_set("restart")) {
+                restart.note("left out: restarting a service doesn't restart those that depend on it");
+            }
             let condition = field.get("condition").and_then(|condition| read_condition(&condition)).flatten();
             let Some(service) = names.iter().position(|known| *known == name) else {
                 if field.flag("required") != Some(false) && !without.iter().any(|unwanted| unwanted == name) {

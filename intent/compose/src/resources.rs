@@ -19,6 +19,9 @@ pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Demand {
     let deployed = |kind, key| service.at(&["deploy", "resources", kind, key]);
     service.at(&["deploy", "resources"]).inspect(|field| field.check_keys("limits reservations"));
     service.at(&["deploy", "resources", "limits"]).inspect(|field| field.check_keys("cpus memory pids"));
+    service
+        .at(&["deploy", "resources", "reservations"])
+        .inspect(|field| field.check_keys("cpus devices generic_resources memory"));
     let cpu = limit(service.get("cpus"), deployed("limits", "cpus"), cpus);
     let memory = limit(service.get("mem_limit"), deployed("limits", "memory"), bytes);
     let least_cpu = limit(None, deployed("reservations", "cpus"), cpus).unwrap_or_default();

@@ -40,6 +40,9 @@ fn mount<'a>(field: Field<'a>, top: &Field<'a>, section: &str, folder: &str) -> 
 fn content(declared: &Field<'_>) -> Option<Vec<u8>> {
     declared.check_variables();
     declared.check_keys("file environment content external name labels driver driver_opts template_driver");
+    for field in ["driver", "driver_opts", "template_driver"].iter().filter_map(|key| declared.get(key)) {
+        field.refuse("drivers only work in a swarm: remove this key");
+    }
     let cx = declared.cx;
     if let Some(field) = declared.get("file") {
         let written = field.text()?;

@@ -49,7 +49,7 @@ impl<'a> Service<'a> {
     pub(crate) fn read(name: &'a str, field: Field<'a>, top: &Field<'a>) -> Self {
         field.check_variables();
         keys::check(name, &field);
-        let mut environment = environment::read(&field);
+        let mut environment = environment::read(&field, top);
         let gpus = gpus::read(name, &field, &environment);
         let container = container::read(name, &field);
         let mut mounts = mounts::read(name, &field, top, &mut environment);
@@ -87,19 +87,26 @@ fn replicas(service: &Field<'_>) -> u16 {
     count.unwrap_or(1)
 }
 
+/// Reads `restart` and `deploy.restart_policy`, which wins where they disagree.
 fn restart(service: &Field<'_>) -> (Restart, Option<u32>) {
-    let policy = |key| service.at(&["deploy", "restart_policy", key]);
-    let attempts = policy("max_attempts").and_then(|field| field.number());
-    let written = service.get("restart").or_else(|| policy("condition")).and_then(|field| {
-        field.parse("always, unless-stopped, on-failure or \"no\"", |text| match text {
-            "always" | "unless-stopped" | "any" => Some((Restart::Always, None)),
-            "on-failure" => Some((Restart::OnFailure, attempts)),
-            "" => Some((Restart::OnInterruption, None)),
-            "no" | "none" | "false" => Some((Restart::Never, None)),
-            _ => Some((Restart::OnFailure, Some(text.strip_prefix("on-failure:")?.parse().ok()?))),
-        })
-    });
-    let (restart, retries) = written.unwrap_or((Restart::OnInterruption, None));
+    let policy = service.at(&["deploy", "restart_policy"]);
+    policy.as_ref().inspect(|policy| policy.check_keys("condition delay max_attempts window"));
+    let of_policy = |key| policy.as_ref()?.get(key);
+    let short = service.get("restart").and_then(|field| condition(&field));
+    let (short, retries) = short.unwrap_or((Restart::OnInterruption, None));
+    let long = of_policy("condition").and_then(|field| condition(&field));
+    let restart = long.map(|(restart, _)| restart).filter(|long| *long != Restart::OnInterruption).unwrap_or(short);
+    let retries = of_policy("max_attempts").and_then(|field| field.number()).or(retries);
     // For Docker, zero means no limit.
-    (restart, retries.filter(|count| *count > 0))
+    (restart, retries.filter(|count| *count > 0 && restart == Restart::OnFailure))
+}
+
+fn condition(field: &Field<'_>) -> Option<(Restart, Option<u32>)> {
+    field.parse("always, unless-stopped, on-failure or \"no\"", |text| match text {
+        "always" | "unless-stopped" | "any" => Some((Restart::Always, None)),
+        "on-failure" => Some((Restart::OnFailure, None)),
+        "" => Some((Restart::OnInterruption, None)),
+        "no" | "none" | "false" => Some((Restart::Never, None)),
+        _ => Some((Restart::OnFailure, Some(text.strip_prefix("on-failure:")?.parse().ok()?))),
+    })
 }

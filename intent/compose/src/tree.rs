@@ -1,6 +1,6 @@
 //! A compose file as a tree whose variables are replaced. Each value keeps its file and line through merges.
 
-use std::{path::PathBuf, rc::Rc};
+use std::{collections::BTreeMap, path::PathBuf, rc::Rc};
 
 use intent::yaml::{self, Limits, Node, SyntaxError};
 
@@ -106,6 +106,35 @@ impl Item {
         let Value::Map(entries) = &mut self.value else { return None };
         let at = entries.iter().position(|(name, _)| name == key)?;
         Some(entries.remove(at).1)
+    }
+
+    /// Returns whether another value has the same contents. The order of keys doesn't matter.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        match (&self.value, &other.value) {
+            (Value::Null, Value::Null) => true,
+            (Value::Text(one), Value::Text(other)) => one.text == other.text,
+            (Value::List(one), Value::List(other)) => {
+                one.len() == other.len() && one.iter().zip(other).all(|(one, other)| one.is_same(other))
+            }
+            (Value::Map(one), Value::Map(other)) => {
+                let other: BTreeMap<_, _> = other.iter().map(|(key, item)| (key, item)).collect();
+                one.len() == other.len()
+                    && one.iter().all(|(key, item)| other.get(key).is_some_and(|other| item.is_same(other)))
+            }
+            (Value::Null | Value::Text(_) | Value::Invalid(_) | Value::List(_) | Value::Map(_), _) => false,
+        }
+    }
+
+    /// Ends the effect of its tags, which don't reach into a file that includes or extends it.
+    pub(crate) fn clear_rules(&mut self) {
+        self.rule = Rule::Merge;
+        match &mut self.value {
+            Value::Map(entries) => {
+                entries.retain(|(_, item)| item.rule != Rule::Reset);
+                entries.iter_mut().for_each(|(_, item)| item.clear_rules());
+            }
+            Value::Null | Value::Text(_) | Value::Invalid(_) | Value::List(_) => {}
+        }
     }
 
     /// Returns about as many bytes as a copy takes.

@@ -12,7 +12,7 @@ use rear_proto::pod::{File, MAX_VOLUMES, Mount, Pod, Seed, SeedSource, Volume, V
 
 use crate::{
     field::Field,
-    mounts::{Mounted, Source, Start, Store},
+    mounts::{Mounted, Source, Start, Store, image_subpath},
     names,
     service::Service,
     travel::{Content, SINGLE_FILE},
@@ -192,9 +192,11 @@ impl Volumes {
     pub(crate) fn mount(&mut self, mounted: &Mounted<'_>, contents: &mut Contents) -> Mount {
         let Mounted { field, target, read_only, source } = mounted;
         let mut mount = Mount { path: target.clone(), read_only: *read_only, ..Mount::default() };
-        if let Source::File(..) | Source::PackedFile(..) = source {
-            mount.sub_path = Some(SINGLE_FILE.to_owned());
-        }
+        mount.sub_path = match source {
+            Source::File(..) | Source::PackedFile(..) => Some(SINGLE_FILE.to_owned()),
+            Source::Library(_) => image_subpath(field),
+            Source::Kept { .. } | Source::Folder(..) | Source::Memory(_) => None,
+        };
         let identity = identity(mounted);
         // Each mount of a read-only folder has its own places for inner mounts.
         let shared = identity.as_ref().filter(|_| !matches!(source, Source::Folder(..)));
@@ -216,11 +218,17 @@ impl Volumes {
         mount.volume = names::unused(wanted, |name| self.volumes.iter().any(|volume| volume.name == name));
         self.identities.extend(identity.map(|identity| (mount.volume.clone(), identity)));
         let source = match source {
-            Source::Kept { size, start, .. } => {
+            Source::Kept { size, start, store } => {
                 let from = match start {
-                    Start::Empty | Start::Missing => None,
+                    Start::Missing => None,
                     Start::Image => Some(SeedSource::Image),
-                    Start::Files(first) => Some(SeedSource::Files(bundled(first, &mount, contents))),
+                    Start::Empty | Start::Files(_) => {
+                        let mut first = bundled(files(mounted), &mount, contents);
+                        if let Store::Folder(path) = store {
+                            first.extend(access_list(field, path, contents));
+                        }
+                        (!first.is_empty()).then_some(SeedSource::Files(first))
+                    }
                     Start::Packed(reference) => {
                         if let Some(large) = field.cx.sent.borrow_mut().large_mounts.get_mut(reference) {
                             large.volume_size = Some(size.unwrap_or(COMPOSE_VOLUME));
@@ -242,8 +250,12 @@ impl Volumes {
                 mount.read_only = true;
                 VolumeSource::Files { files: bundled(all, &mount, contents) }
             }
-            Source::File(_, file) => {
-                VolumeSource::Files { files: bundled(std::slice::from_ref(file), &mount, contents) }
+            Source::File(path, file) => {
+                let mut files = bundled(std::slice::from_ref(file), &mount, contents);
+                if let Some(path) = path {
+                    files.extend(access_list(field, path, contents));
+                }
+                VolumeSource::Files { files }
             }
             Source::PackedFile(Some(_), reference) => {
                 VolumeSource::Files { files: vec![self.copy_of(reference, &mount.volume)] }
@@ -285,6 +297,12 @@ fn bundled(files: &[Content], mount: &Mount, contents: &mut Contents) -> Vec<Fil
         added.push(file);
     }
     added
+}
+
+/// Returns the file with the owners and permissions of a writable mount, unless it needs none.
+fn access_list(field: &Field<'_>, path: &Path, contents: &mut Contents) -> Option<File> {
+    let (name, bytes) = field.ok(field.cx.machine.access_list(path, &field.cx.permitted()))??;
+    Some(File { path: name.to_owned(), content: contents.add(&bytes), mode: 0o644 })
 }
 
 /// Returns whether a service gets a file that names Docker's name server.

@@ -4,6 +4,7 @@
 mod builds;
 mod files;
 mod gpus;
+mod keys;
 mod merging;
 mod networks;
 mod sample;

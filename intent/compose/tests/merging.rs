@@ -96,7 +96,7 @@ volumes: { data: }";
     let project = sample("include: [db/compose.yaml]\nservices: { web: { image: nginx, depends_on: [db] } }");
     let app = project.file("db/compose.yaml", inner).file("db/.env", "TAG=17").file("db/init", "sql").runs();
     assert_eq!((&*app.container("db").image, &*app.container("web").image), ("db:17", "nginx"));
-    assert!(app.container("web").args.is_empty());
+    assert_eq!(app.container("web").args, ["other"]);
     assert_eq!(app.contents("db", "/init"), ["sql"]);
     sample("include: [compose.yaml, compose.yaml]").is_refused(&["in a cycle"]);
 }

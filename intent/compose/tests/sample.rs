@@ -43,7 +43,7 @@ impl Sample {
         self
     }
 
-    fn convert(&self) -> Result<Application, String> {
+    pub(crate) fn convert(&self) -> Result<Application, String> {
         let mut project = self.project.clone();
         if project.files.is_empty() {
             let files = compose::files_in(Path::new(FOLDER), &self.machine)?.into_iter();

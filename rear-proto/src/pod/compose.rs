@@ -23,7 +23,7 @@ pub struct Seed {
 pub enum SeedSource {
     /// The files, the owner and the permissions that a container's image has at the path of the mount.
     Image,
-    /// These files. They belong to the user of the first container that mounts the volume.
+    /// These files. They belong to the user of the first container that mounts the volume, or keep their owners if that is root.
     Files(Vec<File>),
 }
 
