@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `machine.rs`, `placement.rs` | a machine, and the requests of a pod; the machines on which a pod may run |
+//! | `resizing.rs` | the requests of a pod that was resized in place |
 //! | `placeholders.rs` | reserves the capacity of contracts that no pod uses yet |
 //! | `priority.rs`, `displacement.rs` | who preempts whom; sold capacity that has lost its room |
 //! | `disk_allowances.rs` | the disk space that pods may use beyond their contracts |
@@ -13,6 +14,7 @@ pub(crate) mod machine;
 pub(crate) mod placeholders;
 pub(crate) mod placement;
 pub(crate) mod priority;
+pub(crate) mod resizing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -158,7 +160,7 @@ pub(super) fn free<'a>(
 /// Returns the requests of a pod that has a machine, or for which the scheduler is clearing one. Of a pod that uses sold capacity, only the overhead was not sold.
 pub(super) fn requests_of(pod: &Pod, is_sold: bool) -> Option<Request> {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    let spec = pod.spec.as_ref().filter(|_| !matches!(phase, Some("Succeeded" | "Failed")))?;
+    let spec = &resizing::as_scheduled(pod).filter(|_| !matches!(phase, Some("Succeeded" | "Failed")))?;
     // Sold capacity is only nominated for its own room.
     let may_be_sold = pod.labels().contains_key(ORIGIN) || Cluster::names_sold_machine(pod);
     let machine = spec.node_name.as_ref().or_else(|| nomination(pod).filter(|_| !may_be_sold))?.clone();

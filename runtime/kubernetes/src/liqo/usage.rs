@@ -12,6 +12,7 @@ use kube::ResourceExt as _;
 use super::objects::slice_of_pod;
 use super::verdict::Bound;
 use crate::capacity::machine::{overhead, requested};
+use crate::capacity::resizing::as_scheduled;
 use crate::cluster::own_pods::Key;
 use crate::pod::status::{has_ended, is_unschedulable};
 
@@ -35,7 +36,7 @@ pub(super) fn measure(pods: &[Arc<Pod>], bound: &[Bound<'_>]) -> Usage {
     pods.sort_by_key(|pod| (pod.creation_timestamp(), pod.uid()));
     for pod in pods {
         let contract = slice_of_pod(pod.labels()).and_then(|slice| bound.iter().find(|binding| binding.covers(slice)));
-        let (Some(Bound { sale, .. }), Some(spec)) = (contract, &pod.spec) else { continue };
+        let (Some(Bound { sale, .. }), Some(spec)) = (contract, &as_scheduled(pod)) else { continue };
         let used = usage.requests.entry(sale.placeholder.clone()).or_default();
         let with_pod = used.saturating_add(&requested(spec).saturating_sub(&overhead(spec)));
         // Liqo admits such a pod only if it enforces no quotas. It takes capacity that nobody has bought.
