@@ -1,6 +1,6 @@
 //! The driver for containers: whether this node has one, and its settings.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use containers::{Containers, ContainersConfig, DiskFloor, Isolation, OutsideMeter, TrialFailure, Verdict};
@@ -12,7 +12,7 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use driver::{Event, backend::Backend, library::Library, network::Network};
 use kubernetes::{ClusterError, Kubernetes, KubernetesConfig, PriorityClasses, RelayConfig};
 use orchestrator::intent::Ability;
-use rear_proto::{Signer, gpu::Device, hosts::AllowedHosts};
+use rear_proto::{Signer, gpu::Device, hosts::AllowedHosts, limits::LOG_BYTES};
 use tokio::sync::{mpsc, watch};
 use vfabric::messages::{EngineState, RuntimeEvent};
 
@@ -148,6 +148,11 @@ pub async fn try_engine(config: &Config) -> Result<Isolation, TrialFailure> {
     containers::try_engine(vec![SERVE_SOCKETS.to_owned()], oci_runtime(config)).await
 }
 
+/// Returns why a container of this node couldn't read a folder as a data set; `None` if nothing shows that it couldn't.
+pub async fn try_data_set(config: &Config, folder: &Path) -> Option<String> {
+    containers::try_data_set(vec![SERVE_SOCKETS.to_owned()], oci_runtime(config), folder.to_owned()).await
+}
+
 fn oci_runtime(config: &Config) -> Option<String> {
     Some(config.runtime.oci_runtime.clone()).filter(|name| !name.is_empty())
 }
@@ -216,7 +221,7 @@ pub(crate) async fn open(
         // The engine mounts it, and has another working directory.
         folder: std::path::absolute(data.containers())?,
         serve_args: vec![SERVE_SOCKETS.to_owned()],
-        log_bytes: 1 << 20,
+        log_bytes: LOG_BYTES,
         backoff: Duration::from_secs(1),
         backoff_longest: Duration::from_secs(60),
         well_after: Duration::from_secs(60),
@@ -258,7 +263,7 @@ pub(crate) async fn connect_cluster(
         role: some(&config.kube_role),
         runtime_class: some(&config.oci_runtime),
         reaches_pods: config.reaches_pods,
-        log_bytes: 1 << 20,
+        log_bytes: LOG_BYTES,
         backoff: Duration::from_secs(1),
         backoff_longest: Duration::from_secs(60),
         clock,

@@ -14,6 +14,8 @@ pub enum PodRequest {
     Command(PodCommand),
     /// Restarts the container with this name, while the others keep running.
     Restart(String),
+    /// Names some files that the containers have written outside volumes, as a JSON list. The pod needn't run.
+    OwnFiles,
     /// A call that a kubelet has too.
     #[serde(untagged)]
     Call(PodCall),
@@ -37,6 +39,13 @@ pub struct PodCommand {
     pub one_off: bool,
     /// Replaces the entry point of a one-off container; an empty text removes it.
     pub entry_point: Option<String>,
+}
+
+impl PodRequest {
+    /// Returns whether it only reads the files of containers, which needn't run for that.
+    pub const fn reads_files(&self) -> bool {
+        matches!(self, Self::OwnFiles | Self::Call(PodCall { action: PodAction::Read { .. }, .. }))
+    }
 }
 
 impl From<PodCall> for PodRequest {
@@ -70,6 +79,7 @@ mod tests {
             (PodCommand { user: Some("0".to_owned()), ..PodCommand::default() }.into(), false),
             (PodCommand { one_off: true, ..PodCommand::default() }.into(), false),
             (PodRequest::Restart("db".to_owned()), false),
+            (PodRequest::OwnFiles, false),
         ] {
             let json = serde_json::to_string(&request).unwrap();
             assert_eq!(serde_json::from_str::<PodCall>(&json).is_ok(), is_known, "{json}");

@@ -211,13 +211,16 @@ impl Backend for Containers {
     }
 
     async fn call(&self, id: &str, request: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
-        let PodRequest::Call(call) = request else {
-            return commands::answer(self.current.get(id), request);
+        let call = match request {
+            PodRequest::Call(call) => call,
+            PodRequest::OwnFiles => return self.engine.own_files(id).await,
+            PodRequest::Command(_) | PodRequest::Restart(_) => return commands::answer(self.current.get(id), request),
         };
-        match self.workloads.get(id) {
-            Some(workload) => workload.call(call, self.config.clock.as_ref()).await,
-            None if matches!(call.action, PodAction::Usage) => self.engine.usage_of_leftover(id).await,
-            None => Err(CallError::Unavailable),
+        match (self.workloads.get(id), &call.action) {
+            (Some(workload), _) => workload.call(call, self.config.clock.as_ref()).await,
+            (None, PodAction::Usage) => self.engine.usage_of_leftover(id).await,
+            (None, PodAction::Read { container, path }) => self.engine.read_stopped(id, container, path).await,
+            (None, _) => Err(CallError::Unavailable),
         }
     }
 

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `commands.rs`, `one_off.rs` | commands with options, and restarts; one-off containers |
 //! | `files.rs` | copies files from and into containers |
+//! | `own_files.rs` | names the files that containers have written outside volumes |
 
 pub(crate) mod commands;
 mod files;
 mod one_off;
+mod own_files;
 
 use std::io;
 use std::path::Path;

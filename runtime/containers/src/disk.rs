@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `facts.rs` | the engine's folder, its free space, and whether it has quotas |
+//! | `containerd.rs` | the folder of the layers in containerd's image store |
 //! | `floor.rs` | the space that must stay free, and the stages of a shortage |
 //! | `accounts.rs` | decides which pod must stop |
 //! | `budgets.rs`, `charging.rs` | decides on a partner's storage limit across its contracts; applies that to a pod |
@@ -12,6 +13,7 @@
 mod accounts;
 mod budgets;
 mod charging;
+mod containerd;
 mod facts;
 mod floor;
 mod meter;

@@ -73,7 +73,7 @@ pub use self::images::image_ids;
 pub use self::images::own_image::{create_image, remove_image};
 pub use self::images::platforms::native_hosts;
 pub use self::trial::engine_watch::Verdict;
-pub use self::trial::{Isolation, TRIAL_ARGS, TrialFailure, TrialStep, serve_trial, try_engine};
+pub use self::trial::{Isolation, TRIAL_ARGS, TrialFailure, TrialStep, serve_trial, try_data_set, try_engine};
 pub use self::usage::outside_use::{OutsideMeter, OutsideReading};
 
 /// Settings of the driver.

@@ -82,11 +82,26 @@ pub fn try_engine(
     oci_runtime: Option<String>,
 ) -> BoxFuture<'static, Result<Isolation, TrialFailure>> {
     Box::pin(async move {
-        let folder = std::env::temp_dir();
-        let engine = Engine::new(OWNER.to_owned(), &folder).map_err(|error| TrialFailure::files(&folder, &error))?;
-        reach(&engine).await?;
-        let program = Arc::new(Program::current().map_err(|error| TrialFailure::files(&folder, &error))?);
-        Trial { folder, program, serve_args, oci_runtime, closing: CancellationToken::new() }.run(&engine).await
+        let (trial, engine) = Trial::alone(serve_args, oci_runtime).await?;
+        trial.run(&engine).await
+    })
+}
+
+/// Returns why a container can't read a folder as a data set; `None` if it can, or if the engine runs no pods at all.
+pub fn try_data_set(
+    serve_args: Vec<String>,
+    oci_runtime: Option<String>,
+    folder: PathBuf,
+) -> BoxFuture<'static, Option<String>> {
+    Box::pin(async move {
+        let (trial, engine) = Trial::alone(serve_args, oci_runtime).await.ok()?;
+        let runtime = trial.oci_runtime.as_deref();
+        match trial.run_pod(&engine, runtime, None, Some(folder)).boxed().await {
+            Ok(report) => report.data_set.err(),
+            Err(failure) => {
+                trial.run_pod(&engine, runtime, None, None).boxed().await.ok().map(|_| failure.problem.found)
+            }
+        }
     })
 }
 
@@ -114,13 +129,22 @@ pub(crate) async fn until_hung(socket: &Path) -> TrialFailure {
 }
 
 impl Trial {
+    /// Prepares a trial outside of a node, and connects to the engine.
+    async fn alone(serve_args: Vec<String>, oci_runtime: Option<String>) -> Result<(Self, Engine), TrialFailure> {
+        let folder = std::env::temp_dir();
+        let engine = Engine::new(OWNER.to_owned(), &folder).map_err(|error| TrialFailure::files(&folder, &error))?;
+        reach(&engine).await?;
+        let program = Arc::new(Program::current().map_err(|error| TrialFailure::files(&folder, &error))?);
+        Ok((Self { folder, program, serve_args, oci_runtime, closing: CancellationToken::new() }, engine))
+    }
+
     /// Tests an engine that has responded.
     pub(crate) async fn run(&self, engine: &Engine) -> Result<Isolation, TrialFailure> {
         let profile = engine.profile();
         let runtime = self.oci_runtime.as_deref();
-        let mut report = self.run_pod(engine, None, None).boxed().await?;
+        let mut report = self.run_pod(engine, None, None, None).boxed().await?;
         if runtime.is_some() {
-            report = self.run_pod(engine, runtime, None).boxed().await?;
+            report = self.run_pod(engine, runtime, None, None).boxed().await?;
         }
         let isolation = Isolation::of(&report, &profile.info, runtime)?;
         if profile.is_docker {
@@ -143,7 +167,7 @@ impl Trial {
         let found: Vec<_> = uncovered.mounts.map_err(unknown)?.into_iter().map(|mount| mount.cover).collect();
         let paths = found.iter().map(|cover| cover.path.as_str()).collect::<Vec<_>>().join(", ");
         let covers = Covers::new(found);
-        let covered = self.run_pod(engine, None, Some(covers.clone())).await.map_err(|failure| {
+        let covered = self.run_pod(engine, None, Some(covers.clone()), None).await.map_err(|failure| {
             format!("Podman's default mounts ({paths}) can't be hidden: {}", failure.problem.found)
         })?;
         match covered.mounts.map_err(unknown)?.into_iter().find(|mount| !mount.is_covered) {
@@ -159,15 +183,20 @@ impl Trial {
         engine: &Engine,
         runtime: Option<&str>,
         covers: Option<Covers>,
+        data_set: Option<PathBuf>,
     ) -> Result<Report, TrialFailure> {
         let workspace = Workspace::create(&self.folder).map_err(|error| TrialFailure::files(&self.folder, &error))?;
         let (sender, events) = mpsc::channel(1);
         let own = engine.for_owner(OWNER.to_owned(), workspace.path());
         own.covers.send_replace(covers);
-        let driver = Containers::assemble(self.config(&workspace, engine), own, Arc::clone(&self.program), sender);
+        let mut config = self.config(&workspace, engine);
+        if let Some(folder) = &data_set {
+            config.library = Arc::new(pod::DataSet(folder.clone()));
+        }
+        let driver = Containers::assemble(config, own, Arc::clone(&self.program), sender);
         driver.engine.admission.send_replace(Admission::All);
         let result = tokio::select! {
-            result = pod::check(&driver, events, &workspace.id, runtime) => result,
+            result = pod::check(&driver, events, &workspace.id, runtime, data_set.is_some()) => result,
             _ = timeout(POD_TIMEOUT, self.closing.cancelled()) => {
                 Err((TrialStep::Deadline, format!("the time limit is {} s", POD_TIMEOUT.as_secs())))
             }

@@ -52,7 +52,7 @@ pub(super) struct PlannedVolume {
     /// Distinguishes it from the pod's others, also after a restart.
     pub(super) key: String,
     pub(super) place: Storage,
-    /// Work to do before containers start; `None` if the first container's image fills it.
+    /// Work to do before containers start; `None` if the first container's image or a seed fills it.
     pub(super) preparation: Option<Preparation>,
     /// The submitted files that containers may change.
     pub(super) seed: Option<PlannedSeed>,
@@ -270,7 +270,7 @@ impl Volumes {
             (None, _) => (preparation, None),
             // It keeps the owner and the permissions of the image's folder.
             (Some(SeedSource::Image), _) => (None, None),
-            (Some(SeedSource::Files(files)), _) => (preparation, seed(files)?),
+            (Some(SeedSource::Files(files)), _) => (None, seed(files)?),
         };
         self.0.push(PlannedVolume { key, place, preparation, seed, paths: Vec::new() });
         Ok(number)

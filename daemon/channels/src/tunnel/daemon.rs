@@ -194,6 +194,15 @@ impl Environment for Daemon {
         Ok(instance.ok_or_else(none)?.to_string())
     }
 
+    async fn instance_with_files(&self, contract: ContractId, workload: String) -> Result<String, Refusal> {
+        let name = workload.clone();
+        let reading = self.agent.read(move |managers, _| managers.vfabric.provider().dormant_of(contract, &name));
+        match reading.await.map_err(|_| Refusal::from(Code::Unavailable))? {
+            Some(instance) => Ok(instance.to_string()),
+            None => self.instance(contract, workload).await,
+        }
+    }
+
     async fn connect(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {
         self.backends.connect(instance, port, Connection::Forwarded).await.map_err(|error| refusal_of(&error))
     }

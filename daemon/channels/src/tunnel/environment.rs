@@ -57,6 +57,11 @@ pub(super) trait Environment: Send + Sync + 'static {
     /// Returns the local id of a replica that runs under a contract.
     async fn instance(&self, contract: ContractId, workload: String) -> Result<String, Refusal>;
 
+    /// Returns the same for a call about files, which a stopped replica can answer too.
+    async fn instance_with_files(&self, contract: ContractId, workload: String) -> Result<String, Refusal> {
+        self.instance(contract, workload).await
+    }
+
     /// Opens a stream to a port of a local instance.
     async fn connect(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal>;
 

@@ -268,8 +268,12 @@ pub(super) async fn call(
         let slot = router.connections.try_acquire().map_err(|_| router.full())?;
         let unknown = |error| Refusal::new(Code::Malformed, format!("this provider doesn't support the call: {error}"));
         let call = serde_json::from_str::<PodRequest>(&call).map_err(|error| Failure::Refused(unknown(error)))?;
-        let instance = state.environment.instance(router.contract, workload).await.map_err(Failure::Refused)?;
-        let called = state.environment.call(&instance, call).await;
+        let instance = if call.reads_files() {
+            state.environment.instance_with_files(router.contract, workload).await
+        } else {
+            state.environment.instance(router.contract, workload).await
+        };
+        let called = state.environment.call(&instance.map_err(Failure::Refused)?, call).await;
         Ok::<_, Failure>((slot, called.map_err(Failure::Refused)?))
     };
     let (_slot, (answer, mut pod)) = match called.await {

@@ -267,6 +267,7 @@ async fn prepare(node: &mut ReadyNode<'_>, args: &LendArgs, offers: bool) -> any
                 settings.needs_restart = background::has_newer_config(data) == Some(true);
             }
             args.machine.apply(settings, data)?;
+            args.machine.check_data_sets(&settings.config).await?;
             if node.can_be_supernode() {
                 settings.promote(&node.status)?;
                 // With --address, the user has forwarded the port already.

@@ -18,7 +18,7 @@ use bollard::query_parameters::{
     ContainerArchiveInfoOptionsBuilder, DownloadFromContainerOptionsBuilder, UploadToContainerOptionsBuilder,
 };
 use bytes::Bytes;
-use driver::{Stream, text_answer};
+use driver::{CallError, Stream, text_answer};
 use futures::TryStreamExt as _;
 use kernel::Quantity;
 use pod_files::Owner;
@@ -32,6 +32,7 @@ use tokio_util::io::{ReaderStream, StreamReader};
 use crate::engine::Engine;
 use crate::engine::errors::{is_missing, message, public_message};
 use crate::pod::Workload;
+use crate::pod::numbering::Numbering;
 
 /// The reason for a copy that would take a disk below its floor.
 const NO_ROOM: &str = "the provider's disk has too little free space for the files";
@@ -40,7 +41,7 @@ const PIECE: usize = 256 << 10;
 /// Time limit for the engine to pack or unpack an archive: a slow disk writes some hundred GB in this time.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The bit of folders in the modes that engines report.
-const FOLDER: u32 = 1 << 31;
+pub(super) const FOLDER: u32 = 1 << 31;
 /// The most bytes of `/etc/passwd` in which a user is looked up.
 const MAX_USERS: u64 = 256 << 10;
 
@@ -187,6 +188,35 @@ impl Workload {
 }
 
 impl Engine {
+    /// Returns a file or a folder of a container that a stopped pod has left. Nothing needs that container until the owner's contract
+    /// has ended, and this stream with it.
+    pub(crate) async fn read_stopped(self: &Arc<Self>, id: &str, container: &str, path: &str) -> super::Answer {
+        let folder = self.pod_folder(id);
+        let permit = Arc::clone(&self.locks.of(&folder).streams).try_acquire_owned().or(Err(CallError::Unavailable))?;
+        let name = self.container(id, Numbering::stored(&folder).of(container));
+        let path = match self.find_path(&name, path).await {
+            Ok((path, _)) => path,
+            Err((status, reason)) => return Ok(text_answer(status, reason)),
+        };
+        let (mut near, far) = duplex(PIECE);
+        let engine = Arc::clone(self);
+        driver::tasks::spawn(async move {
+            let _ = engine.send_archive(&name, &path, &mut near).await;
+            drop(permit);
+        });
+        Ok((PodAnswer { status: 200, headers: Vec::new() }, Box::new(far)))
+    }
+
+    async fn send_archive(&self, name: &str, path: &Path, stream: &mut DuplexStream) -> io::Result<()> {
+        let path = match self.find_path(name, &path.to_string_lossy()).await {
+            Ok((path, _)) => path,
+            Err((_, reason)) => return stream.write_all(format!("{reason}\n").as_bytes()).await,
+        };
+        stream.write_all(format!("{COPIED}\n").as_bytes()).await?;
+        let pieces = Box::pin(self.archive(name, &path).map_err(io::Error::other));
+        tokio::io::copy_buf(&mut StreamReader::new(pieces), stream).await.map(drop)
+    }
+
     /// Returns a path of a container, or the target if it is a link, and whether that is a folder.
     async fn find_path(&self, name: &str, text: &str) -> Result<(PathBuf, bool), Refused> {
         let path = container_path(text)?;

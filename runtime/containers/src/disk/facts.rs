@@ -7,11 +7,10 @@ use std::time::Duration;
 use bollard::models::SystemInfo;
 use futures::future::BoxFuture;
 
+use super::containerd;
 use crate::engine::finding::{find_engine, info, is_docker};
 use crate::usage::cgroups;
 
-/// The folder with the layers of a Docker that stores images in containerd, which its description doesn't name.
-const CONTAINERD: &str = "/var/lib/containerd";
 /// A disk with room for fewer files counts as full: empty files take no bytes.
 const LEAST_FILES: u64 = 1024;
 /// The OCI runtimes, and the first version of Podman, that can update a running container.
@@ -25,6 +24,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 pub struct EngineFacts {
     /// Its folder, with the volumes and usually the layers.
     pub folder: PathBuf,
+    /// The folder with the layers, if Docker has them in a containerd of its own.
+    pub layers: Option<PathBuf>,
     /// Whether it runs without the rights of root.
     pub is_rootless: bool,
     /// Whether its file system can limit the layer of each container.
@@ -36,7 +37,7 @@ pub struct EngineFacts {
     /// Whether this process sees the control groups of the whole machine.
     pub has_visible_groups: bool,
     /// Whether it is Docker with containerd's image store.
-    pub(crate) uses_containerd: bool,
+    pub uses_containerd: bool,
 }
 
 /// The space of a disk, in bytes.
@@ -61,7 +62,11 @@ impl DiskSpace {
 
 impl EngineFacts {
     pub(crate) fn read(info: &SystemInfo) -> Self {
-        Self::of(info, &std::fs::read_to_string("/proc/self/mounts").unwrap_or_default())
+        let mut facts = Self::of(info, &std::fs::read_to_string("/proc/self/mounts").unwrap_or_default());
+        if facts.uses_containerd && !facts.is_rootless {
+            facts.layers = containerd::layers(info);
+        }
+        facts
     }
 
     fn of(info: &SystemInfo, mounts: &str) -> Self {
@@ -73,7 +78,7 @@ impl EngineFacts {
         let is_overlay = matches!(info.driver.as_deref(), Some("overlay" | "overlay2"));
         let uses_containerd =
             info.driver_status.iter().flatten().flatten().any(|status| status.starts_with("io.containerd."));
-        let has_quotas = is_overlay && !is_rootless && has_project_quotas(&folder, mounts);
+        let has_quotas = is_overlay && !uses_containerd && !is_rootless && has_project_quotas(&folder, mounts);
         let version = info
             .server_version
             .iter()
@@ -82,6 +87,7 @@ impl EngineFacts {
         let runtime = Path::new(info.default_runtime.as_deref().unwrap_or_default());
         Self {
             folder,
+            layers: None,
             is_rootless,
             has_quotas,
             has_disk_weights: !is_rootless && cgroups::have_disk_weights(),
@@ -94,8 +100,7 @@ impl EngineFacts {
 
     /// Measures the engine's disk, or the fuller one if it has two; `None` if this process can't see its folder.
     pub fn space(&self) -> Option<DiskSpace> {
-        let layers = self.uses_containerd && !self.is_rootless;
-        let layers = layers.then(|| DiskSpace::of(Path::new(CONTAINERD))).flatten();
+        let layers = self.layers.as_deref().and_then(DiskSpace::of);
         DiskSpace::of(&self.folder).into_iter().chain(layers).min_by_key(|space| space.free)
     }
 }

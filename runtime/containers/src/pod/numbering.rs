@@ -18,8 +18,7 @@ pub(crate) struct Numbering(Vec<String>);
 impl Numbering {
     /// Reads the stored numbers, and adds the new containers. Without any, the numbers are the positions, as in earlier versions.
     pub(crate) fn read(folder: &Path, pod: &Pod) -> Self {
-        let stored = fs::read_to_string(folder.join(FILE)).unwrap_or_default();
-        let mut names: Vec<_> = stored.lines().map(str::to_owned).collect();
+        let Self(mut names) = Self::stored(folder);
         for container in pod.all_containers() {
             if names.contains(&container.name) {
                 continue;
@@ -30,6 +29,10 @@ impl Numbering {
             }
         }
         Self(names)
+    }
+
+    pub(crate) fn stored(folder: &Path) -> Self {
+        Self(fs::read_to_string(folder.join(FILE)).unwrap_or_default().lines().map(str::to_owned).collect())
     }
 
     pub(crate) fn store(&self, folder: &Path) -> io::Result<()> {

@@ -21,6 +21,8 @@ pub(super) const COMMAND: &str = "tombolo-engine-trial";
 pub(super) const PORT: u16 = 80;
 pub(super) const NEIGHBOUR: &str = "neighbour";
 pub(super) const MOUNTED_FILE: &str = "/greeting";
+/// Where the pod has a data set, if it is to try one.
+pub(super) const DATA_SET: &str = "/data";
 /// The content of that file, and of each connection.
 pub(super) const GREETING: &str = "hello";
 /// Bytes to write: more than an engine adds to a container by itself.
@@ -34,6 +36,7 @@ pub(super) struct Report {
     pub(super) limits: AppliedLimits,
     pub(super) ulimits: DefaultUlimits,
     pub(super) file: Result<(), String>,
+    pub(super) data_set: Result<(), String>,
     pub(super) write: Result<(), String>,
     pub(super) name: Result<(), String>,
     pub(super) kernel: String,
@@ -56,6 +59,7 @@ pub fn serve_trial() -> io::Result<()> {
         limits: cgroups::own_limits(),
         ulimits: DefaultUlimits::parse(&fs::read_to_string("/proc/self/limits").unwrap_or_default()),
         file: text(fs::read(MOUNTED_FILE).and_then(|content| expect_greeting(&content))),
+        data_set: text(read_data_set()),
         write: text(fs::write("/written", vec![1; WRITTEN_BYTES as usize])),
         name: text(call_neighbour()),
         kernel: kernel(),
@@ -76,6 +80,17 @@ pub(super) fn kernel() -> String {
 
 pub(super) fn expect_greeting(content: &[u8]) -> io::Result<()> {
     if content == GREETING.as_bytes() { Ok(()) } else { Err(io::Error::other("the content is wrong")) }
+}
+
+/// Lists the data set, and opens its first file.
+fn read_data_set() -> io::Result<()> {
+    for entry in walkdir::WalkDir::new(DATA_SET) {
+        let entry = entry?;
+        if entry.file_type().is_file() {
+            return fs::File::open(entry.path()).map(drop);
+        }
+    }
+    Ok(())
 }
 
 fn call_neighbour() -> io::Result<()> {

@@ -1,22 +1,28 @@
 //! Starts the trial pod, and checks it from outside.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bollard::errors::Error;
 use driver::backend::{Backend as _, Connection, Start};
+use driver::library::{Library, NoLibrary, StoredImage};
 use driver::logs::LogStream;
 use driver::network::{Name, NamedPort, Names, Network};
 use driver::pod::{PodSpec, sample};
 use driver::spec::{Limits, Restart};
 use driver::{Event, Status, Stream};
+use rear_proto::Refusal;
+use rear_proto::library::Reference;
 use rear_proto::pod::{Container, File, Mount, Pod, Value, Volume, VolumeSource};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, watch};
 
-use super::inside::{COMMAND, GREETING, MOUNTED_FILE, NEIGHBOUR, PORT, Report, WRITTEN_BYTES, expect_greeting};
+use super::inside::{
+    COMMAND, DATA_SET, GREETING, MOUNTED_FILE, NEIGHBOUR, PORT, Report, WRITTEN_BYTES, expect_greeting,
+};
 use super::verdict::TrialStep;
 use crate::Containers;
 use crate::container::settings::EMPTY_IMAGE;
@@ -54,17 +60,39 @@ impl Network for Neighbour {
     }
 }
 
+/// A library that has nothing but the data set in this folder.
+pub(super) struct DataSet(pub(super) PathBuf);
+
+#[async_trait]
+impl Library for DataSet {
+    async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal> {
+        NoLibrary.image(id, reference).await
+    }
+
+    async fn folder(&self, _id: &str, _reference: &str) -> Result<PathBuf, Refusal> {
+        Ok(self.0.clone())
+    }
+
+    async fn folder_size(&self, _reference: &str) -> Option<u64> {
+        Some(0)
+    }
+}
+
 /// Runs all checks, and leaves the pod to the caller. If the driver has covers, the pod counts as another domain's.
 pub(super) async fn check(
     driver: &Containers,
     mut events: mpsc::Receiver<Event>,
     id: &str,
     runtime: Option<&str>,
+    has_data_set: bool,
 ) -> Result<Report, Failed> {
     let is_foreign = driver.engine.covers.borrow().is_some();
     driver.engine.create_empty_image().await.map_err(refused)?;
-    let start = Start::Pod(PodSpec { is_foreign, ..spec(id, runtime) });
-    driver.start(start).await.map_err(|error| (TrialStep::Start, error.to_string()))?;
+    let mut spec = PodSpec { is_foreign, ..spec(id, runtime) };
+    if has_data_set {
+        add_data_set(&mut spec.pod);
+    }
+    driver.start(Start::Pod(spec)).await.map_err(|error| (TrialStep::Start, error.to_string()))?;
     let mut checking = std::pin::pin!(check_running(driver, id));
     let reason = loop {
         tokio::select! {
@@ -156,4 +184,12 @@ fn spec(id: &str, runtime: Option<&str>) -> PodSpec {
         oci_runtime: runtime.map(str::to_owned),
         ..sample(Pod { volumes, ..Pod::single(container) })
     }
+}
+
+fn add_data_set(pod: &mut Pod) {
+    let name = "data".to_owned();
+    let reference = Reference::of_data_set(&name).map(|reference| reference.to_string()).unwrap_or_default();
+    let mount = Mount { volume: name.clone(), path: DATA_SET.to_owned(), sub_path: None, read_only: true };
+    pod.containers.iter_mut().for_each(|container| container.mounts.push(mount.clone()));
+    pod.volumes.push(Volume { name, source: VolumeSource::Library { reference } });
 }

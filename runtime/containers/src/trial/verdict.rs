@@ -211,6 +211,7 @@ mod tests {
                 limits: Default::default(),
                 ulimits: Default::default(),
                 file: Ok(()),
+                data_set: Ok(()),
                 write: Ok(()),
                 name: Ok(()),
                 kernel,

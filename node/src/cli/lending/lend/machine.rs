@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, path::Path};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use client::{Client, routes};
 use daemon::{
@@ -143,6 +143,21 @@ impl MachineArgs {
         Ok(Some(runtime.data_sets))
     }
 
+    /// Refuses a new data set that containers can't read.
+    pub(super) async fn check_data_sets(&self, config: &Config) -> anyhow::Result<()> {
+        let uses_engine = config.runtime.containers == ContainerEngine::Docker && runs_containers(config);
+        for folder in self.data_sets.iter().filter(|_| uses_engine).filter_map(|data_set| data_set.folder.as_ref()) {
+            if let Some(cause) = daemon::containers::try_data_set(config, folder.as_ref()).await {
+                bail!(
+                    "containers can't read {folder} ({cause}): make it readable for the user that runs the container \
+                     engine. With SELinux, also run `chcon -R -t container_file_t {}`",
+                    shell_words::quote(folder)
+                );
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses these options for a node whose configuration this command doesn't change.
     pub(super) fn refuse_changes(&self) -> Result<(), WrongUsage> {
         if self.is_empty() {
@@ -233,7 +248,7 @@ fn data_set(text: &str) -> anyhow::Result<DataSet> {
         return Ok(DataSet { name, folder: None });
     }
     let Some(folder) = home::expand(Path::new(written)).canonicalize().ok().filter(|folder| folder.is_dir()) else {
-        anyhow::bail!("{written} is not a folder on this machine");
+        bail!("{written} is not a folder on this machine");
     };
     let folder = folder.to_str().context("the folder's path is not valid UTF-8: rename it")?.to_owned();
     Ok(DataSet { name, folder: Some(folder) })

@@ -13,7 +13,13 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     let Some(config) = config.filter(|config| super::engine::is_used(config)) else { return Vec::new() };
     let Some(facts) = containers::describe_engine().await else { return Vec::new() };
     let disk = match facts.space() {
-        Some(space) => judge(space, config),
+        Some(space) => {
+            let mut check = judge(space, config);
+            if let Some(layers) = &facts.layers {
+                check.found += &format!(" (containerd keeps the layers in {})", layers.display());
+            }
+            check
+        }
         None => {
             let found = format!(
                 "cannot measure the disk of {}, so its minimum free space can't be enforced",
@@ -47,6 +53,10 @@ fn judge(space: DiskSpace, config: &Config) -> Check {
 fn quotas(facts: &EngineFacts) -> Check {
     let found = if facts.has_quotas {
         "the file system limits the size of each container's writable layer"
+    } else if facts.uses_containerd {
+        "a container can exceed its disk limit by keeping deleted files open: if you run untrusted containers, put \
+         Docker's data-root and containerd's root on a file system of their own. Quotas (XFS, mounted with the option \
+         prjquota) also need \"features\": {\"containerd-snapshotter\": false} in daemon.json"
     } else {
         "a container can exceed its disk limit by keeping deleted files open: if you run untrusted containers, give \
          the engine a file system of its own (XFS, mounted with the option prjquota)"

@@ -7,11 +7,9 @@ use std::path::Path;
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig};
-use futures::TryStreamExt as _;
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
-use tokio_util::io::StreamReader;
 
-use super::{COPIED, refusal};
+use super::refusal;
 use crate::container::settings::volume_at;
 use crate::pod::Workload;
 
@@ -38,7 +36,7 @@ impl Workload {
     ) -> io::Result<()> {
         // Podman holds no lock, and enters nested mounts only in a running container.
         if let Some(name) = running.filter(|_| !self.engine.profile().is_docker) {
-            return self.send_archive(name, path, stream).await;
+            return self.engine.send_archive(name, path, stream).await;
         }
         let _turn = self.reading.lock().await;
         if self.lifecycle.stop_order().borrow().is_some() {
@@ -49,7 +47,7 @@ impl Workload {
             return stream.write_all(format!("{}\n", refusal(&error)).as_bytes()).await;
         }
         let sent = tokio::select! {
-            sent = self.send_archive(&reader, path, stream) => sent,
+            sent = self.engine.send_archive(&reader, path, stream) => sent,
             () = self.lifecycle.stop_requested() => Ok(()),
         };
         self.engine.remove(&reader).await.map_err(io::Error::other).and(sent)
@@ -73,15 +71,5 @@ impl Workload {
             ..ContainerCreateBody::default()
         };
         self.engine.create_empty(name, body).await
-    }
-
-    async fn send_archive(&self, name: &str, path: &Path, stream: &mut DuplexStream) -> io::Result<()> {
-        let path = match self.engine.find_path(name, &path.to_string_lossy()).await {
-            Ok((path, _)) => path,
-            Err((_, reason)) => return stream.write_all(format!("{reason}\n").as_bytes()).await,
-        };
-        stream.write_all(format!("{COPIED}\n").as_bytes()).await?;
-        let pieces = Box::pin(self.engine.archive(name, &path).map_err(io::Error::other));
-        tokio::io::copy_buf(&mut StreamReader::new(pieces), stream).await.map(drop)
     }
 }
