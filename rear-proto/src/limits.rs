@@ -109,6 +109,10 @@ pub const MAX_VOLUME_LIST: usize = 96 << 10;
 pub const MAX_WARNINGS: usize = 48 << 10;
 /// The most log lines in one response.
 pub const MAX_LINES: usize = 4096;
+/// The bytes of output that are kept of a workload's run, with one for each line break.
+pub const LOG_BYTES: usize = 1 << 20;
+/// The most lines among them. Each takes memory besides its text, so only a log of lines with five characters or more fills the bytes.
+pub const LOG_LINES: usize = 200_000;
 /// The most bytes of one log line; drivers cut lines shorter.
 pub const MAX_LINE: usize = 64 << 10;
 /// The longest deadline of a request. It bounds how long nodes remember requests, which is twice the deadline.

@@ -1,6 +1,9 @@
 //! The log of an ended workload: how much of it is kept, and how it is read piece by piece.
 
-use rear_proto::workload::LogLine;
+use rear_proto::{
+    limits::{LOG_BYTES, LOG_LINES},
+    workload::LogLine,
+};
 
 /// The part of a log to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,7 +18,7 @@ impl Part {
     /// and enough for a stack trace, but so little that thousands of ended workloads fit in memory.
     pub(crate) const END: Self = Self { lines: 100, bytes: 16 << 10 };
     /// All lines that the provider's runtime still has, for the borrower.
-    pub(crate) const ALL: Self = Self { lines: usize::MAX, bytes: 1 << 20 };
+    pub(crate) const ALL: Self = Self { lines: LOG_LINES, bytes: LOG_BYTES };
 
     /// Returns as many of the last `lines` as belong to this part.
     pub(crate) fn of(self, mut lines: Vec<LogLine>) -> Vec<LogLine> {
@@ -24,8 +27,8 @@ impl Part {
     }
 }
 
-/// Limit for the requests per log: enough to get the last lines, however long each line is.
-const MAX_REQUESTS: u32 = 16;
+/// Limit for the requests per log: enough to get all of it, however long or short its lines are.
+const MAX_REQUESTS: u32 = 128;
 
 /// The last lines of a workload's log, as far as they have been read.
 #[derive(Debug, Default)]
@@ -137,7 +140,7 @@ mod tests {
 
     #[test]
     fn whole_log_is_read_if_it_fits() {
-        assert_eq!(read(Part::ALL, &[10; 5000], 1000).len(), 5000);
+        assert_eq!(read(Part::ALL, &[2; LOG_LINES], rear_proto::limits::MAX_LINES).len(), LOG_LINES);
         assert_eq!(read(Part::ALL, &[10_000; 100], 10).len(), 52, "1 MiB must hold 52 lines of 20000 bytes");
     }
 

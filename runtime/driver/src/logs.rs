@@ -1,17 +1,18 @@
 //! Output of a workload: stored as lines in a bounded ring, readable by sequence number, with live updates.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rear_proto::limits::MAX_LINES;
+use rear_proto::limits::{LOG_LINES, MAX_LINES};
 use tokio::sync::watch;
 
 /// Longest line; longer ones are split, so that one line never fills a message.
 pub const MAX_LINE: usize = 16 * 1024;
 /// Largest chunk: a fraction of the largest frame that peers accept.
 const MAX_CHUNK: usize = 256 * 1024;
-/// Size of a line besides its text, so that empty lines can't fill memory.
+/// Size of a line in a chunk, besides its text.
 const LINE_OVERHEAD: usize = 48;
 
 /// Source of a line.
@@ -59,15 +60,69 @@ pub struct Logs {
     next_line: watch::Sender<u64>,
 }
 
+/// The stored lines. Their texts share one buffer, since a string for each would take many times the size of a short line.
 #[derive(Default)]
 struct Ring {
-    lines: VecDeque<LogLine>,
-    bytes: usize,
+    text: VecDeque<u8>,
+    lines: VecDeque<StoredLine>,
+    /// The position of the first byte of `text` in the whole output. Positions wrap around.
+    start: u32,
     next: u64,
 }
 
+#[derive(Clone, Copy)]
+struct StoredLine {
+    /// Its position in the whole output.
+    start: u32,
+    stream: LogStream,
+    /// Zero without a clock.
+    at_ms: u64,
+}
+
+impl Ring {
+    fn oldest(&self) -> u64 {
+        self.next - self.lines.len() as u64
+    }
+
+    /// Returns where the line at an index has its text.
+    fn range(&self, index: usize) -> Range<usize> {
+        let start = |index| match self.lines.get(index) {
+            Some(StoredLine { start, .. }) => start.wrapping_sub(self.start) as usize,
+            None => self.text.len(),
+        };
+        start(index)..start(index + 1)
+    }
+
+    /// Returns how many of the lines at these indexes fit one chunk.
+    fn fitting(&self, indexes: impl Iterator<Item = usize>) -> usize {
+        let sizes = indexes.take(MAX_LINES).scan(0, |bytes, index| {
+            *bytes += self.range(index).len() + LINE_OVERHEAD;
+            Some(*bytes)
+        });
+        sizes.take_while(|bytes| *bytes <= MAX_CHUNK).count()
+    }
+
+    fn line(&self, index: usize) -> LogLine {
+        let StoredLine { stream, at_ms, .. } = self.lines[index];
+        let text = String::from_utf8_lossy_owned(self.text.range(self.range(index)).copied().collect());
+        LogLine { seq: self.oldest() + index as u64, stream, text, at_ms: Some(at_ms).filter(|at| *at > 0) }
+    }
+
+    fn push(&mut self, stream: LogStream, text: &str, at_ms: u64, limit: usize) {
+        self.lines.push_back(StoredLine { start: self.start.wrapping_add(self.text.len() as u32), stream, at_ms });
+        self.text.extend(text.as_bytes());
+        self.next += 1;
+        while self.text.len() + self.lines.len() > limit || self.lines.len() > LOG_LINES {
+            let oldest = self.range(0);
+            self.start = self.start.wrapping_add(oldest.end as u32);
+            self.text.drain(oldest);
+            self.lines.pop_front();
+        }
+    }
+}
+
 impl Logs {
-    /// Creates a log that stores the last lines within `limit` bytes.
+    /// Creates a log that stores the last lines within `limit` bytes, including their line breaks.
     pub fn new(limit: usize, clock: Option<Clock>) -> Self {
         Self { ring: Mutex::default(), limit, clock, next_line: watch::Sender::new(0) }
     }
@@ -83,18 +138,10 @@ impl Logs {
 
     /// Appends one line that is within the length limit.
     fn push(&self, stream: LogStream, bytes: &[u8]) {
-        let text = String::from_utf8_lossy(bytes).into_owned();
-        let at_ms = self.clock.as_ref().map(|clock| clock());
+        let at_ms = self.clock.as_ref().map_or(0, |clock| clock());
         let next = {
             let mut ring = self.ring.lock();
-            let seq = ring.next;
-            ring.next += 1;
-            ring.bytes += cost(&text);
-            ring.lines.push_back(LogLine { seq, stream, text, at_ms });
-            while ring.bytes > self.limit {
-                let Some(oldest) = ring.lines.pop_front() else { break };
-                ring.bytes -= cost(&oldest.text);
-            }
+            ring.push(stream, &String::from_utf8_lossy(bytes), at_ms, self.limit);
             ring.next
         };
         self.next_line.send_modify(|next_line| *next_line = next.max(*next_line));
@@ -107,7 +154,11 @@ impl Logs {
 
     /// Appends a message about a lasting condition, unless the log still has it.
     pub fn note_once(&self, text: &str) {
-        if !self.ring.lock().lines.iter().any(|line| line.text == text) {
+        let is_noted = {
+            let ring = self.ring.lock();
+            (0..ring.lines.len()).any(|index| ring.text.range(ring.range(index)).eq(text.as_bytes()))
+        };
+        if !is_noted {
             self.note(text);
         }
     }
@@ -115,40 +166,23 @@ impl Logs {
     /// Returns the stored lines from a sequence number on, as many as fit one chunk.
     pub fn read(&self, from: u64) -> LogChunk {
         let ring = self.ring.lock();
-        let oldest = ring.lines.front().map_or(ring.next, |line| line.seq);
-        let skip = usize::try_from(from.saturating_sub(oldest)).unwrap_or(usize::MAX);
-        let mut bytes = 0;
-        let fits = |line: &&LogLine| {
-            bytes += cost(&line.text);
-            bytes <= MAX_CHUNK
-        };
-        let lines: Vec<_> = ring.lines.iter().skip(skip).take(MAX_LINES).take_while(fits).cloned().collect();
-        let next = lines.last().map_or(from.clamp(oldest, ring.next), |line| line.seq + 1);
-        LogChunk { lines, next }
+        let from = from.clamp(ring.oldest(), ring.next);
+        let first = (from - ring.oldest()) as usize;
+        let count = ring.fitting(first..ring.lines.len());
+        LogChunk { lines: (first..first + count).map(|index| ring.line(index)).collect(), next: from + count as u64 }
     }
 
     /// Returns the last lines, as many as fit one chunk.
     pub fn tail(&self) -> Vec<LogLine> {
         let ring = self.ring.lock();
-        let mut bytes = 0;
-        let last_dropped = ring.lines.iter().rposition(|line| {
-            bytes += cost(&line.text);
-            bytes > MAX_CHUNK
-        });
-        ring.lines
-            .range(last_dropped.map_or(0, |at| at + 1).max(ring.lines.len().saturating_sub(MAX_LINES))..)
-            .cloned()
-            .collect()
+        let end = ring.lines.len();
+        (end - ring.fitting((0..end).rev())..end).map(|index| ring.line(index)).collect()
     }
 
     /// Returns a channel with the sequence number of the next line.
     pub fn follow(&self) -> watch::Receiver<u64> {
         self.next_line.subscribe()
     }
-}
-
-fn cost(text: &str) -> usize {
-    text.len() + LINE_OVERHEAD
 }
 
 /// Splits the output of one instance to one stream into lines, so that lines of different instances don't mix. Dropping
@@ -256,7 +290,7 @@ mod tests {
 
     #[test]
     fn the_ring_keeps_the_last_lines_with_their_numbers() {
-        let (logs, mut out) = lines(3 * (LINE_OVERHEAD + 1));
+        let (logs, mut out) = lines(3 * "a\n".len());
         for line in ["a\n", "b\n", "c\n", "d\n", "e\n"] {
             out.write(line.as_bytes());
         }
@@ -287,6 +321,16 @@ mod tests {
         }
         assert_eq!(seen, (0..60).collect::<Vec<_>>());
         assert!(chunks > 1);
+    }
+
+    #[test]
+    fn short_lines_only_count_with_their_bytes() {
+        let output: String = (1..=150_000).map(|number| format!("{number}\n")).collect();
+        let (logs, mut out) = lines(output.len());
+        out.write(output.as_bytes());
+        assert_eq!(texts(&logs)[0], "1");
+        out.write(&[b'\n'; LOG_LINES]);
+        assert_eq!(logs.read(0).lines[0].seq, 150_000);
     }
 
     #[test]

@@ -54,6 +54,12 @@ impl Provider {
         Some(Instance { allocation, workload: workload.to_owned() })
     }
 
+    /// Returns the instance of a borrower's workload that doesn't run, but whose data an open contract leads to.
+    pub fn dormant_of(&self, contract: ContractId, workload: &str) -> Option<Instance> {
+        let instance = Instance { allocation: self.open_allocation(contract).ok()?, workload: workload.to_owned() };
+        self.dormant.get(&instance).map(|_| instance)
+    }
+
     /// Returns whether this node runs programs of a kind.
     pub fn runs(&self, runtime: &str) -> bool {
         self.config.runtimes.iter().any(|known| known == runtime)
