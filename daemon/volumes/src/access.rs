@@ -10,7 +10,7 @@ use driver::Stream;
 use kernel::IntentId;
 use orchestrator::{
     messages::ExecutorReport,
-    volumes::{DataAccess, VolumeUse, VolumeView},
+    volumes::{DataAccess, PlaceId, VolumeUse, VolumeView},
 };
 use rear_proto::{Code, Refusal, local::Placement};
 use tokio::time::{sleep, timeout};
@@ -46,24 +46,35 @@ impl Drop for Access {
 impl Providers {
     /// Opens a stream to a volume and the others of its workload.
     pub async fn open(&self, volume: &VolumeView, writes: bool) -> Result<(Access, Box<dyn Stream>), Refusal> {
-        let intent = volume.intent;
-        let number = rand::random();
-        let access = Access { agent: self.agent.clone(), intent, number };
-        self.control(intent, ExecutorReport::OpenData { access: number, place: volume.place, writes }).await?;
+        let access = self.access(volume.intent, volume.place, writes).await?;
         let stream = self.stream_of(&access, writes).await?;
         Ok((access, stream))
     }
 
-    async fn stream_of(&self, access: &Access, writes: bool) -> Result<Box<dyn Stream>, Refusal> {
+    /// Asks for a way to the volumes and containers in a place.
+    pub async fn access(&self, intent: IntentId, place: PlaceId, writes: bool) -> Result<Access, Refusal> {
+        let number = rand::random();
+        let access = Access { agent: self.agent.clone(), intent, number };
+        self.control(intent, ExecutorReport::OpenData { access: number, place, writes }).await?;
+        Ok(access)
+    }
+
+    /// Waits until an access has a contract. Returns that, and the provider's name for the replica.
+    pub async fn placement(&self, access: &Access) -> Result<(Placement, String), Refusal> {
         let Access { intent, number, .. } = *access;
         loop {
             let state = self.agent.read(move |managers, _| managers.orchestrator.data_access(&intent, number)).await;
             match state.map_err(failed)? {
                 DataAccess::Pending => sleep(CHECK_INTERVAL).await,
-                DataAccess::Ready { on, workload } => return self.stream(on, &workload, writes).await,
+                DataAccess::Ready { on, workload } => return Ok((on, workload)),
                 DataAccess::Failed(refusal) => return Err(refusal),
             }
         }
+    }
+
+    async fn stream_of(&self, access: &Access, writes: bool) -> Result<Box<dyn Stream>, Refusal> {
+        let (on, workload) = self.placement(access).await?;
+        self.stream(on, &workload, writes).await
     }
 
     pub(crate) async fn stream(&self, on: Placement, workload: &str, writes: bool) -> Result<Box<dyn Stream>, Refusal> {

@@ -5,7 +5,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `listing.rs`, `tally.rs` | finds the files; refuses too many |
+//! | `listing.rs`, `tally.rs` | finds the files, including those that containers have written; refuses too many |
 //! | `rules.rs`, `decisions.rs` | decides which of them travel; asks the user about the rest |
 //! | `secrets.rs`, `search.rs` | recognises keys, logins and Tombolo's own secrets; searches many files for them |
 //! | `parts.rs` | divides them |

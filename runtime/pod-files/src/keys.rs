@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use rear_proto::pod::{Pod, Volume, VolumeSource};
 
+use crate::merge::ACCESS_LIST;
+
 /// The name that a single mounted file of a compose project has in its volume.
 pub const SINGLE_FILE: &str = "file";
 
@@ -12,7 +14,8 @@ pub fn written_files(pod: &Pod) -> BTreeSet<&str> {
     let is_written = |volume: &&Volume| {
         let mounts =
             || pod.all_containers().flat_map(|container| &container.mounts).filter(|mount| mount.volume == volume.name);
-        matches!(&volume.source, VolumeSource::Files { files } if files.iter().map(|file| &file.path).eq([SINGLE_FILE]))
+        let VolumeSource::Files { files } = &volume.source else { return false };
+        files.iter().map(|file| &file.path).filter(|path| *path != ACCESS_LIST).eq([SINGLE_FILE])
             && mounts().all(|mount| mount.sub_path.as_deref() == Some(SINGLE_FILE))
             && mounts().any(|mount| !mount.read_only)
     };

@@ -4,10 +4,11 @@
 //! copies of the volume, so that it is right after a move or a restore, and the next merge takes it out again. Everything in a volume
 //! is untrusted, and no link is followed. An interrupted merge is completed by the next one.
 
+mod access;
 mod root;
 mod submitted;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -19,18 +20,21 @@ use rear_proto::pod::MAX_BUNDLE;
 use serde::{Deserialize, Serialize};
 pub use volume_sync::RECORD;
 
+pub use self::access::{ACCESS_LIST, Access, AccessList};
 use self::root::{Found, Root, STAGED};
-use self::submitted::Submitted;
 pub use self::submitted::digest_of_symlink;
+use self::submitted::{Submitted, parents_of};
 use crate::Owner;
 
 /// The submitted file with a [`Fetched`]. Only its digest is kept, in the record, so that it is applied once.
 pub const FETCHED: &str = ".tombolo-fetched";
+/// What stands for a folder in a record.
+pub const FOLDER: Digest = Digest([0; 32]);
 /// The most files that a warning names.
 const MAX_NAMED: usize = 5;
 
 pub type Files = Vec<InlineFile>;
-/// The digests and permissions of submitted files, by their paths.
+/// The digests and permissions of submitted files and folders, by their paths.
 pub type Record = BTreeMap<String, (Digest, u32)>;
 
 /// A file that came with its pod.
@@ -54,7 +58,8 @@ impl InlineFile {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seed {
     pub volume: usize,
-    /// The owner of new files.
+    /// The user of the container. New files belong to it, unless it is root: such a container may switch to the user who owns
+    /// them on the owner's machine.
     pub owner: Owner,
     pub files: Files,
     /// A folder whose contents are submitted instead of `files`.
@@ -93,7 +98,7 @@ pub fn digest_of_record(record: &Record) -> Digest {
 
 /// Returns whether a path in a volume belongs to the merge itself.
 pub fn is_reserved(path: &Path) -> bool {
-    [RECORD, STAGED, FETCHED].iter().any(|own| path.starts_with(own))
+    [RECORD, STAGED, FETCHED, ACCESS_LIST].iter().any(|own| path.starts_with(own))
 }
 
 pub fn record_of(files: &Files) -> Record {
@@ -102,7 +107,7 @@ pub fn record_of(files: &Files) -> Record {
 
 /// Returns whether a volume differs from its submitted files. A large file always counts as changed, since this is asked often.
 pub fn is_changed(folder: &Path) -> io::Result<bool> {
-    let mut root = Root::open(folder)?;
+    let mut root = Root::open(folder, Owner::default())?;
     let Some(record) = root.record() else { return Ok(false) };
     for (path, (submitted, _)) in &record {
         if !matches!(root.find(path, MAX_BUNDLE as u64)?, Found::File { digest, .. } if digest == *submitted) {
@@ -144,12 +149,10 @@ impl Seed {
             Some(original) => Submitted::of_folder(original)?,
             None => Submitted::of_files(self.files),
         };
-        let fetched = submitted.files.iter().find(|file| file.path == FETCHED).map(|file| file.content.bytes());
-        let fetched = fetched.transpose()?;
-        // A folder that was downloaded from a volume contains its record.
-        submitted.files.retain(|file| !is_reserved(file.path.as_ref()));
+        let fetched = submitted.bytes_of(FETCHED)?;
+        let access = submitted.take_access(self.owner)?;
 
-        let mut root = Root::open(folder)?;
+        let mut root = Root::open(folder, self.owner)?;
         root.clear_staged()?;
         let outside = self.record.as_ref().filter(|file| file.is_file()).map(fs::read).transpose()?;
         let outside: Option<Record> = outside.and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -160,7 +163,7 @@ impl Seed {
             stored.is_none() && fs::read_dir(folder)?.all(|entry| entry.is_ok_and(|entry| entry.file_name() == RECORD));
         let mut before = if is_new { Record::new() } else { stored.clone().unwrap_or(self.earlier) };
         if is_new {
-            root.set_owner(self.owner)?;
+            root.set_folder("", access.of_folder(""))?;
         }
         let mut record = submitted.record();
         let mut is_base_known = stored.is_some();
@@ -169,31 +172,29 @@ impl Seed {
             is_base_known |= !is_new && fetched.apply(&mut before, &record);
             record.insert(FETCHED.to_owned(), (Digest::of(&bytes), 0));
         }
-        let mut conflicts = Vec::new();
 
         // Removals come first, since a folder may take the place of a file.
-        for (path, (base, _)) in before.iter().filter(|(path, _)| !record.contains_key(*path)) {
-            match root.find(path, u64::MAX)? {
-                Found::Nothing => {}
-                Found::File { digest, .. } if digest == *base => root.remove(path)?,
-                Found::File { .. } | Found::Other => conflicts.push(path.clone()),
-            }
-        }
+        let mut conflicts = remove_withdrawn(&mut root, &before, &record)?;
         for file in &submitted.files {
             let path = &file.path;
-            let base = before.get(path).copied();
+            let base = before.get(path).copied().filter(|(digest, _)| *digest != FOLDER);
             // Without a record, even an earlier edit may not have arrived.
             if is_base_known && base.as_ref() == record.get(path) {
                 continue;
             }
             match root.find(path, u64::MAX)? {
-                Found::Nothing if base.is_none() => root.stage(path, &file.content, self.owner, file.mode)?,
+                // A container that has deleted one version has no say about the next one.
+                Found::Nothing if base.is_none_or(|(base, _)| base != file.digest) => {
+                    let owner = access.of_file(path, file.mode).owner;
+                    root.stage(path, &file.content, Access { owner, mode: file.mode })?;
+                }
                 Found::File { digest, owner, mode }
                     if digest == file.digest || base.is_some_and(|(base, _)| base == digest) =>
                 {
                     // Entry points often take over the files with `chown` and `chmod`.
                     let has_new_mode = base.is_some_and(|(_, mode)| mode != file.mode);
-                    root.stage(path, &file.content, owner, if has_new_mode { file.mode } else { mode })?;
+                    let mode = if has_new_mode { file.mode } else { mode };
+                    root.stage(path, &file.content, Access { owner, mode })?;
                 }
                 Found::Nothing | Found::File { .. } | Found::Other => {
                     conflicts.push(path.clone());
@@ -205,10 +206,14 @@ impl Seed {
                 }
             }
         }
-        root.commit()?;
-        for path in &submitted.empty_folders {
-            // A container may have put a file there, which stays.
-            let _ = root.create_folder(path, self.owner);
+        root.commit(&access)?;
+        for (path, mode) in &submitted.folders {
+            // A container may have removed the folder, or put a file there. Either change stays.
+            let _ = match before.get(path) {
+                Some((FOLDER, base)) if base == mode => Ok(()),
+                Some((FOLDER, _)) => root.set_folder(path, access.of_folder(path)),
+                Some(_) | None => root.create_folder(path, &access).map(drop),
+            };
         }
 
         let has_changed = stored.as_ref() != Some(&record);
@@ -219,10 +224,34 @@ impl Seed {
             }
             root.remove_record();
         } else if has_changed {
-            root.write_record(&record, self.owner)?;
+            root.write_record(&record)?;
         }
         Ok(conflicts)
     }
+}
+
+/// Removes what was submitted `before`, but isn't in the new `record`. Returns the files that stay because a container has changed them.
+fn remove_withdrawn(root: &mut Root, before: &Record, record: &Record) -> io::Result<Vec<String>> {
+    let is_submitted = |path: &str, is_folder| record.get(path).is_some_and(|(new, _)| (*new == FOLDER) == is_folder);
+    let mut conflicts = Vec::new();
+    let mut folders = BTreeSet::new();
+    for (path, (base, _)) in before.iter().filter(|(path, (base, _))| !is_submitted(path, *base == FOLDER)) {
+        // The records of earlier releases have no folders.
+        folders.extend(parents_of(path));
+        if *base == FOLDER {
+            folders.insert(path);
+            continue;
+        }
+        match root.find(path, u64::MAX)? {
+            Found::Nothing => {}
+            Found::File { digest, .. } if digest == *base => root.remove(path)?,
+            Found::File { .. } | Found::Other => conflicts.push(path.clone()),
+        }
+    }
+    for folder in folders.into_iter().rev().filter(|folder| !is_submitted(folder, true)) {
+        root.remove_if_empty(folder);
+    }
+    Ok(conflicts)
 }
 
 #[cfg(test)]

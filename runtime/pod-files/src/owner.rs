@@ -7,6 +7,10 @@ use rear_proto::pod::Container;
 pub struct Owner(pub u32, pub u32);
 
 impl Owner {
+    pub(crate) const fn is_root(self) -> bool {
+        self.0 == 0
+    }
+
     /// Returns the ids for `USER[:GROUP]`, with the text of `/etc/passwd`. A group with a name counts as the user's own.
     pub fn of(user: &str, users: &str) -> Self {
         let (user, group) = user.split_once(':').unwrap_or((user, ""));

@@ -26,7 +26,7 @@ use worker::archive::Hashing;
 
 pub use self::{
     destinations::{Destinations, FAILED, TABLE},
-    places::{EARLIER, Harmless, MAX_NAME, Place, Scope, beside, is_trusted},
+    places::{EARLIER, Harmless, MAX_NAME, Place, Scope, beside, is_trusted, name_in_mount, name_in_volume},
     record::{RECORD, digest_text, name_text, program, record_text, recorded_values, spec, symlink_text, variables},
     redaction::{Redaction, UNNAMED_LOGIN, hidden_names, redact, restore, value_digest},
     table::{HEADER, Table},

@@ -22,6 +22,8 @@ const GIT_SETTINGS: [&str; 5] = ["config", "config.worktree", "hooks", "commondi
 const ZARR: [&str; 4] = [".zarray", ".zattrs", ".zgroup", ".zmetadata"];
 /// What follows the name of something that is set aside. The workload's digest keeps the repositories of two workloads apart.
 const UNTRUSTED: &str = ".untrusted-";
+/// What follows it instead in a mount, where each file has one copy that later workloads get back.
+const FROM_VOLUME: &str = ".untrusted-volume";
 /// The most bytes of a name on common file systems.
 pub const MAX_NAME: usize = 255;
 
@@ -47,6 +49,8 @@ pub enum Scope {
     Results,
     /// It goes to the project that the workload has worked on.
     Project,
+    /// It goes to a folder that a container has mounted.
+    Mount,
     /// It goes to any other folder, whose hidden files may be settings.
     Shared,
 }
@@ -78,7 +82,7 @@ impl Place {
             });
             let is_trusted = is_trusted(part) || is_git_setting || depth == 0 && self.is_setting(part, home);
             if is_trusted && self.scope != Scope::Named || leads_out && depth == last {
-                harmless.name.push(with_suffix(part, &format!("{UNTRUSTED}{:.6}", Digest::of(&id.0).to_string())));
+                harmless.name.push(with_suffix(part, &self.suffix(id)));
                 harmless.top.get_or_insert_with(|| harmless.name.clone());
             } else {
                 harmless.name.push(part);
@@ -88,6 +92,15 @@ impl Place {
             }
         }
         harmless
+    }
+
+    fn suffix(&self, id: IntentId) -> String {
+        match self.scope {
+            Scope::Mount => FROM_VOLUME.to_owned(),
+            Scope::Named | Scope::Results | Scope::Project | Scope::Shared => {
+                format!("{UNTRUSTED}{:.6}", Digest::of(&id.0).to_string())
+            }
+        }
     }
 
     /// Returns whether a name at the top of the folder may configure some program.
@@ -107,6 +120,27 @@ impl Place {
         self.scope == Scope::Results && resolve(&self.name).is_some()
             || resolve(&self.in_project.join(&self.name)).is_some_and(is_visible)
     }
+}
+
+/// Returns the name under which an entry of a mounted `folder` is saved.
+pub fn name_in_mount(folder: &Path, name: &Path, is_outer_symlink: bool) -> PathBuf {
+    let place = Place {
+        folder: folder.to_owned(),
+        in_project: PathBuf::new(),
+        inner: PathBuf::new(),
+        name: name.to_owned(),
+        scope: Scope::Mount,
+    };
+    let kind = if is_outer_symlink { Kind::Symlink("/".into()) } else { Kind::File };
+    place.harmless(&kind, IntentId([0; 16]), std::env::home_dir().as_deref()).name
+}
+
+/// Returns the name that an entry of a mount has in its volume; `None` if no part of it was set aside.
+pub fn name_in_volume(saved: &Path) -> Option<PathBuf> {
+    // This runs for each file of a mount.
+    saved.to_str().filter(|text| text.contains(FROM_VOLUME))?;
+    let parts = saved.iter().filter_map(OsStr::to_str).map(|part| part.strip_suffix(FROM_VOLUME).unwrap_or(part));
+    archive::inside(&parts.collect::<PathBuf>()).filter(|name| name != saved)
 }
 
 fn is_hidden(name: &OsStr) -> bool {

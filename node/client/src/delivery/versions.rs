@@ -167,7 +167,7 @@ pub(crate) fn numbers(folder: &Path) -> impl Iterator<Item = u32> + use<> {
     folders.filter_map(|entry| entry.file_name().to_str().filter(|name| !name.starts_with(['0', '+']))?.parse().ok())
 }
 
-pub(super) fn set_time(path: &Path, tv_sec: i64, tv_nsec: i64) -> io::Result<()> {
+pub(crate) fn set_time(path: &Path, tv_sec: i64, tv_nsec: i64) -> io::Result<()> {
     let last_access = Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT };
     let times = Timestamps { last_access, last_modification: Timespec { tv_sec, tv_nsec } };
     Ok(utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)

@@ -386,12 +386,8 @@ mod tests {
         let file = |name: &str| File {
             path: name.into(),
             name: name.into(),
-            size: 0,
             is_folder: !name.contains('.'),
-            mode: 0,
-            stamp: None,
-            is_synced: false,
-            has_other_names: false,
+            ..File::default()
         };
         let files = [".b.csv", "a.csv", "old", "old/.c.csv", "old/a.csv"].map(file);
         for (pattern, expected) in [

@@ -1,5 +1,7 @@
 //! Finds the files that travel below some paths, and checks that their links will work.
 
+mod written;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, Metadata},
@@ -10,6 +12,7 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use compose::Permitted;
 use kernel::Digest;
+use pod_files::Owner;
 use system::files::Stamp;
 use tree::MAX_DEPTH;
 
@@ -24,6 +27,7 @@ use crate::{
     text::{count, listed_paths, size},
 };
 
+pub(crate) use self::written::{Written, symlink_in, version_of};
 pub use super::rules::{Purpose, RULES};
 
 /// The most links that a path may lead through, as in Linux.
@@ -39,6 +43,7 @@ pub struct File {
     pub size: u64,
     pub is_folder: bool,
     pub mode: u32,
+    pub(crate) owner: Owner,
     /// The state of a regular file when it was listed.
     pub(crate) stamp: Option<Stamp>,
     /// Whether it has been written to the disk since it last changed.
@@ -119,6 +124,7 @@ impl File {
             size,
             is_folder: metadata.is_dir(),
             mode: metadata.mode(),
+            owner: Owner(metadata.uid(), metadata.gid()),
             stamp,
             is_synced: false,
             has_other_names,

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, anyhow, bail, ensure};
 use compose::SINGLE_FILE;
 use orchestrator::intent::{Image, Intent, local_folder};
+use pod_files::merge::{Access, AccessList};
 use rear_proto::pod::{Mount, VolumeSource};
 use tokio::task::spawn_blocking;
 
 use super::{
-    listing::{File, Listing, RULES, Source, Walk, stamps_of},
+    listing::{File, Listing, RULES, Source, Walk, Written, stamps_of},
     trees,
 };
 use crate::{Client, text::listed_paths};
@@ -28,15 +29,47 @@ pub struct LocalMount {
 }
 
 impl LocalMount {
-    pub fn list(path: &Path, shown: String, mut walk: Walk<'_>) -> anyhow::Result<Self> {
+    pub fn list(path: &Path, shown: String, walk: Walk<'_>) -> anyhow::Result<Self> {
+        Self::list_with(path, shown, walk, None)
+    }
+
+    /// Lists a mount, together with what containers have `written` to it.
+    pub(crate) fn list_with(
+        path: &Path,
+        shown: String,
+        mut walk: Walk<'_>,
+        written: Option<&Written>,
+    ) -> anyhow::Result<Self> {
         let path = path.canonicalize().with_context(|| format!("cannot read {shown}"))?;
         let is_file = path.is_file();
         ensure!(is_file || path.is_dir(), "{shown} is not a regular file or a folder: save its data to a file");
         let name = PathBuf::from(if is_file { SINGLE_FILE } else { "" });
 
-        walk.add_source(&Source::new(path.clone(), name))?;
+        let source = Source::new(path.clone(), name);
+        walk.add_source(&source)?;
+        if let Some(written) = written {
+            walk.add_written(&source, written)?;
+        }
         let reference = local_folder::reference(&path).map_err(|refusal| anyhow!("{}", refusal.text()))?.to_string();
         Ok(Self { path, shown, reference, is_file, listing: walk.finish()? })
+    }
+
+    /// Returns the owners and permissions of its files, which a writable copy keeps.
+    pub fn access_list(&self) -> anyhow::Result<AccessList> {
+        let access = |file: &File| Access { owner: file.owner, mode: file.mode & 0o777 };
+        let metadata = self.path.metadata().with_context(|| format!("cannot read {}", self.shown))?;
+        let top = access(&File::new(self.path.clone(), PathBuf::new(), &metadata));
+        let mut list =
+            AccessList::new(if self.is_file { Access { owner: top.owner, ..Access::default() } } else { top });
+        for file in self.listing.files.iter().filter(|file| !file.is_symlink()) {
+            let name = file.name.to_string_lossy();
+            if file.is_folder {
+                list.add_folder(&name, access(file));
+            } else {
+                list.add_file(&name, access(file));
+            }
+        }
+        Ok(list)
     }
 
     /// Returns the files, with an empty folder wherever a container mounts something over one that is left out. Fails if such a

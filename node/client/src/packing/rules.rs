@@ -228,6 +228,22 @@ impl Rules {
         self.matched(&Entry { path, real: path, is_folder: path.is_dir() }, |lines| &lines.all).is_whitelist()
     }
 
+    /// Returns whether a line leaves out a path below the folder `root`, or a folder on the way to it.
+    pub(super) fn excludes(&mut self, root: &Path, below: &Path) -> anyhow::Result<bool> {
+        let mut path = root.to_owned();
+        for name in below {
+            self.enter(&path)?;
+            path.push(name);
+            if self
+                .matched(&Entry { path: &path, real: &path, is_folder: path.is_dir() }, |lines| &lines.all)
+                .is_ignore()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the last matching line of the nearest file that has one.
     fn matched(&self, entry: &Entry<'_>, choose: impl Fn(&Lines) -> &Gitignore) -> Match<()> {
         let paths = [entry.path].into_iter().chain((entry.real != entry.path).then_some(entry.real));

@@ -140,7 +140,7 @@ impl Plan {
         let Draft { intent, sent, .. } = &mut self.draft;
         for mount in &mut self.large_mounts {
             fetch::remember_sent(&intent.name, &sent.writable, mount)?;
-            let _list = fetch::add_fetched(client, &intent.name, &sent.writable, mount).await?;
+            let _lists = fetch::add_lists(client, &intent.name, &sent.writable, mount).await?;
             let warning = mount.store_for(client, intent).await?;
             if let Some(warning) = warning {
                 client.warn(&warning.cell());

@@ -26,6 +26,8 @@ pub struct SubmitOptions {
     pub replaces: bool,
     /// Whether it updates that workload even if data must be deleted.
     pub deletes_data: bool,
+    /// Whether it may move containers away from their own files.
+    pub discards_files: bool,
     /// The backup that fills the volumes, and the user who has it.
     pub backup: Option<u64>,
     pub user: Option<UserName>,
@@ -75,18 +77,18 @@ impl SubmitOptions {
                 .json);
         }
         let deletes_data = self.deletes_data.then_some(true);
+        let discards_files = self.discards_files.then_some(true);
         match (origin, &self.contract) {
             (Origin::Application { names }, None) => {
                 let body = ApplicationBody { intent: body.intent, names: names.clone() };
-                Ok(client.post(routes::applications().with_optional("deleteData", deletes_data), &body).await?.json)
+                let route = routes::applications().with_optional("deleteData", deletes_data);
+                Ok(client.post(route.with_optional("discardFiles", discards_files), &body).await?.json)
             }
             (Origin::Intent | Origin::Job { .. }, None)
                 if (self.replaces || self.deletes_data) && is_taken(client, &intent.name).await? =>
             {
-                Ok(client
-                    .put(routes::update_intent(&intent.name).with_optional("deleteData", deletes_data), &body)
-                    .await?
-                    .json)
+                let route = routes::update_intent(&intent.name).with_optional("deleteData", deletes_data);
+                Ok(client.put(route.with_optional("discardFiles", discards_files), &body).await?.json)
             }
             (Origin::Intent | Origin::Job { .. } | Origin::Application { .. }, _) => {
                 let route = routes::submit_intent().with_optional("deleteData", deletes_data);

@@ -18,10 +18,11 @@ use crate::{
     local_images,
     packing::{
         decisions::{Undecided, with_decisions},
-        listing::{Listing, Walk},
+        listing::Listing,
         mount::LocalMount,
     },
     text::size,
+    volumes::fetch,
 };
 
 /// A workload with everything that it would get from this machine.
@@ -200,9 +201,7 @@ fn list_input(
 fn list_large_mounts(sent: &mut Sent, user: &dyn Reporter) -> anyhow::Result<Vec<LocalMount>> {
     let mut mounts = Vec::new();
     for LargeMount { path, shown, volume_size, permitted } in sent.large_mounts.values() {
-        let mount = with_decisions(user, |undecided| {
-            LocalMount::list(path, shown.clone(), Walk::for_container(permitted.clone(), undecided))
-        })?;
+        let mount = with_decisions(user, |undecided| fetch::list(path, shown.clone(), permitted, undecided))?;
         let bytes = mount.listing.bytes();
         if let Some(room) = volume_size.filter(|room| bytes > *room) {
             bail!(

@@ -5,42 +5,50 @@
 //! | file | purpose |
 //! |---|---|
 //! | `changes.rs` | applies the changes in a volume to the user's folder |
+//! | `home.rs` | the user's side of a mount |
 //! | `originals.rs` | finds the user's files that needn't be fetched |
+//! | `sending.rs` | sends a mount, with what earlier containers have written to it |
+//! | `state.rs` | the files in which this machine remembers mounts |
 
 mod changes;
+mod home;
 mod originals;
+mod sending;
+mod state;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs, io,
-    os::unix::ffi::OsStrExt as _,
+    collections::BTreeSet,
+    io,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 
 use anyhow::{Context as _, anyhow, ensure};
 use daemon_schema::{Intent, LocalMount as Mounted, Volume, VolumeState};
-use durable::SmallFile;
-use kernel::{Digest, IntentId, Span};
-use pod_files::merge::FETCHED;
-use tempfile::NamedTempFile;
+use kernel::{IntentId, Span};
+pub use pod_files::merge::ACCESS_LIST;
 use tokio::task::spawn_blocking;
 
-use self::changes::{Home, Known};
+use self::{
+    changes::Known,
+    home::Home,
+    state::{known_file, paths_of, sent_file},
+};
+pub use self::{
+    sending::{add_lists, list, remember_sent},
+    state::{Paths, check_paths, has_come_home, remember},
+};
 use super::{
     export,
     remote::{self, Patience},
-    select,
+    select::mounted,
     staging::{self, Archive},
 };
 use crate::{
     Client,
     delivery::{Delivery, history::History},
     events::Event,
-    intents,
-    packing::{listing::File, mount::LocalMount},
-    routes,
+    intents, routes,
     text::Cell as _,
 };
 
@@ -48,9 +56,6 @@ use crate::{
 const CHECK_PATIENCE: Patience = Patience { timeout: Span::secs(15) };
 /// As much as a pipe holds.
 const BUFFER: usize = 64 << 10;
-
-/// The absolute paths of a workload's writable mounts, by their names in the workload.
-pub type Paths = BTreeMap<String, PathBuf>;
 
 /// Writable mounts of a workload, with the volumes that stand for them.
 pub struct Mounts {
@@ -135,17 +140,14 @@ fn command(client: &Client, intent: &Intent) -> String {
 }
 
 fn path_of<'a>(client: &Client, intent: &Intent, paths: &'a Paths, mount: &Mounted) -> anyhow::Result<&'a PathBuf> {
-    let remedy =
-        || format!("its place on this machine is unknown: run `{} --to PROJECT_FOLDER`", command(client, intent));
-    paths.get(&mount.path).with_context(remedy)
-}
-
-/// Returns the volumes of a workload that stand for mounts. Those in use come before older copies.
-async fn mounted(client: &Client, id: IntentId) -> anyhow::Result<Vec<(Volume, Mounted)>> {
-    let mut volumes = select::all(client).await?;
-    volumes.retain(|volume| volume.intent == id && volume.state != VolumeState::Missing);
-    volumes.sort_by_key(|volume| volume.mounts.is_empty());
-    Ok(volumes.into_iter().filter_map(|volume| Some((volume.clone(), volume.local?))).collect())
+    let remedy = format!("run `{} --to PROJECT_FOLDER`", command(client, intent));
+    let path = paths.get(&mount.path).with_context(|| format!("its place on this machine is unknown: {remedy}"))?;
+    // A missing mount is created, but only in its project.
+    let project = archive::inside(mount.path.as_ref()).and_then(|inner| path.ancestors().nth(inner.iter().count()));
+    if let Some(project) = project {
+        ensure!(project.is_dir(), "its project is no longer in {}: {remedy}", project.display());
+    }
+    Ok(path)
 }
 
 async fn bring(
@@ -202,105 +204,4 @@ async fn mark_home(client: &Client, intent: &Intent, volume: &Volume) -> anyhow:
         client.relocate()?.post_empty(routes::volume_fetched(&volume.id)).await?;
     }
     Ok(())
-}
-
-/// Fails if the paths of mounts couldn't be stored.
-pub fn check_paths(paths: &Paths) -> anyhow::Result<()> {
-    if !paths.is_empty() {
-        let folder = state_folder()?;
-        let failure = || format!("cannot write to {}: set XDG_STATE_HOME to another folder", folder.display());
-        fs::create_dir_all(&folder).and_then(|()| tempfile::tempfile_in(&folder)).with_context(failure)?;
-    }
-    Ok(())
-}
-
-/// Stores where a workload's mounts are. Those of its earlier versions stay, since their volumes do.
-pub fn remember(id: IntentId, new: Paths) -> anyhow::Result<()> {
-    if new.is_empty() {
-        return Ok(());
-    }
-    History::of_mounts(id).observe_new(new.values().cloned());
-    let mut paths = paths_of(id);
-    paths.extend(new);
-    let file = paths_file(id)?;
-    file.write_json(&paths).with_context(|| format!("cannot write {}", file.path().display()))
-}
-
-/// Stores which files of a mount are about to be sent, if it is one of these writable ones.
-pub fn remember_sent(application: &str, paths: &Paths, local: &LocalMount) -> anyhow::Result<()> {
-    if paths.values().any(|path| *path == local.path) {
-        originals::remember(&sent_file(&local.path, application)?, &local.listing);
-    }
-    Ok(())
-}
-
-/// Returns whether files have ever come home to a path.
-pub fn has_come_home(path: &Path) -> bool {
-    folder_of(path).is_ok_and(|folder| folder.exists())
-}
-
-/// Adds the list of what has come home to a mount, so that its provider takes these versions as the start of the user's changes.
-/// Returns the file with the list, which must exist until the mount is stored.
-pub async fn add_fetched(
-    client: &Client,
-    application: &str,
-    paths: &Paths,
-    local: &mut LocalMount,
-) -> anyhow::Result<Option<NamedTempFile>> {
-    let Some((name, path)) = paths.iter().find(|(_, path)| **path == local.path && has_come_home(path)) else {
-        return Ok(None);
-    };
-    let mut volumes = Vec::new();
-    for intent in intents::named(client, application).await? {
-        volumes.extend(mounted(client, intent.id).await?);
-    }
-    volumes.retain(|(volume, mount)| mount.path == *name && volume.state != VolumeState::Kept);
-    volumes.retain(|(volume, _)| !volume.mounts.is_empty());
-    // All replicas get the same files, but each has its own history.
-    let [(volume, mount)] = &volumes[..] else { return Ok(None) };
-    let Known { mut fetched, .. } = known_file(path, volume, mount)?.read_json()?.unwrap_or_default();
-
-    let files = &mut local.listing.files;
-    let find = |name: &str| files.binary_search_by(|file| file.name.as_path().cmp(name.as_ref()));
-    // A file that merely stays at home hasn't been deleted by the user.
-    fetched.changes.retain(|name, _| find(name).is_ok() || path.join(name).symlink_metadata().is_err());
-    let (Err(index), false) = (find(FETCHED), fetched.changes.is_empty()) else { return Ok(None) };
-    let list = NamedTempFile::new_in(state_folder()?)?;
-    fs::write(&list, serde_json::to_vec(&fetched)?)?;
-    // Another time would be a changed application.
-    list.as_file().set_modified(std::time::UNIX_EPOCH + Duration::from_secs(1))?;
-    files.insert(index, File::new(list.path().to_owned(), FETCHED.into(), &list.as_file().metadata()?));
-    Ok(Some(list))
-}
-
-fn paths_of(id: IntentId) -> Paths {
-    paths_file(id).map(|file| file.json_or_default()).unwrap_or_default()
-}
-
-fn paths_file(id: IntentId) -> anyhow::Result<SmallFile> {
-    Ok(SmallFile::new(state_folder()?.join(format!("{id}.json"))))
-}
-
-/// Returns the file for what has come home from a volume. A volume that starts empty again gets a new one.
-fn known_file(path: &Path, volume: &Volume, mount: &Mounted) -> anyhow::Result<SmallFile> {
-    let name = Digest::of(format!("{} {}", volume.names().1, mount.created_at.0).as_bytes());
-    Ok(SmallFile::new(folder_of(path)?.join(format!("{name}.json"))))
-}
-
-fn sent_file(path: &Path, application: &str) -> anyhow::Result<PathBuf> {
-    let name = Digest::of(application.as_bytes());
-    Ok(folder_of(path)?.with_extension(format!("{name}.sent")))
-}
-
-fn folder_of(path: &Path) -> anyhow::Result<PathBuf> {
-    let path: PathBuf = path.components().collect();
-    Ok(state_folder()?.join(Digest::of(path.as_os_str().as_bytes()).to_string()))
-}
-
-fn state_folder() -> anyhow::Result<PathBuf> {
-    let chosen = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
-    let folder = chosen.filter(|path| path.is_absolute());
-    let folder = folder.or_else(|| Some(std::env::home_dir()?.join(".local/state"))).unwrap_or_default();
-    ensure!(folder.is_absolute(), "cannot find your home folder: set HOME");
-    Ok(folder.join("tombolo/mounts"))
 }

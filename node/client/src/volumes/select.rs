@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
-use daemon_schema::{Volume, VolumeState};
+use daemon_schema::{LocalMount, Volume, VolumeState};
+use kernel::IntentId;
 use orchestrator::intent::full_name;
 
 use crate::{Client, routes, text::Cell as _};
@@ -55,4 +56,12 @@ pub fn require_stopped(all: &[Volume], volume: &Volume) -> anyhow::Result<()> {
         Vec::from_iter(services).join(" ")
     );
     Ok(())
+}
+
+/// Returns the volumes of a workload that stand for mounts. Those in use come before older copies.
+pub(super) async fn mounted(client: &Client, id: IntentId) -> anyhow::Result<Vec<(Volume, LocalMount)>> {
+    let mut volumes = all(client).await?;
+    volumes.retain(|volume| volume.intent == id && volume.state != VolumeState::Missing);
+    volumes.sort_by_key(|volume| volume.mounts.is_empty());
+    Ok(volumes.into_iter().filter_map(|volume| Some((volume.clone(), volume.local?))).collect())
 }

@@ -12,16 +12,14 @@ use kernel::Digest;
 use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, renameat, symlinkat, unlinkat};
 use tree::{Attributes, Kind, Source, open_folder};
 
-use super::submitted::{Content, digest_of_symlink};
-use super::{InlineFile, RECORD, Record};
+use super::submitted::{Content, digest_of_symlink, parents_of};
+use super::{Access, AccessList, InlineFile, RECORD, Record};
 use crate::Owner;
 
 /// The folder with the staged files, which are named by their numbers.
 pub(super) const STAGED: &str = ".tombolo-staged";
 /// Room for the paths of the largest folder, each with a digest.
 const MAX_RECORD: u64 = 256 * rear_proto::folders::MAX_FILES as u64;
-/// Any user can add files to the folders: many images start as root, and then change their user.
-const FOLDER_MODE: u32 = 0o777;
 /// Up to this many files are written to the disk one by one. Waiting for the whole file system is quicker for more, but also
 /// waits for the files of other programs.
 const FEW_FILES: usize = 64;
@@ -42,17 +40,22 @@ pub(super) enum Found {
 /// The root folder of a volume.
 pub(super) struct Root {
     files: Source,
-    /// The future path and the owner of each staged file.
-    staged: Vec<(String, Owner)>,
+    /// The container's user, which also stands in for owners that the provider can't give a file to.
+    user: Owner,
+    /// The future path of each staged file.
+    staged: Vec<String>,
 }
 
 impl Root {
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { files: Source::open(path)?, staged: Vec::new() })
+    pub(super) fn open(path: &Path, user: Owner) -> io::Result<Self> {
+        Ok(Self { files: Source::open(path)?, user, staged: Vec::new() })
     }
 
-    pub(super) fn set_owner(&mut self, owner: Owner) -> io::Result<()> {
-        attributes(owner, FOLDER_MODE).apply(self.files.root().top())
+    /// Changes an existing folder. The top one has an empty path.
+    pub(super) fn set_folder(&mut self, path: &str, access: Access) -> io::Result<()> {
+        let user = self.user;
+        let folder = self.files.root().folder(path.as_ref())?;
+        apply(access, user, |attributes| attributes.apply(folder))
     }
 
     pub(super) fn record(&mut self) -> Option<Record> {
@@ -60,11 +63,11 @@ impl Root {
         serde_json::from_reader(BufReader::new(file)).ok()
     }
 
-    pub(super) fn write_record(&mut self, record: &Record, owner: Owner) -> io::Result<()> {
+    pub(super) fn write_record(&mut self, record: &Record) -> io::Result<()> {
         let mode = 0o644;
         let file = InlineFile { path: RECORD.to_owned(), bytes: serde_json::to_vec(record)?, mode, modified: None };
-        self.stage(RECORD, &Content::Inline(file), owner, mode)?;
-        self.commit()
+        self.stage(RECORD, &Content::Inline(file), Access { owner: self.user, mode })?;
+        self.commit(&AccessList::default())
     }
 
     pub(super) fn remove_record(&mut self) {
@@ -100,20 +103,21 @@ impl Root {
     }
 
     /// Writes a file that [`Self::commit`] will move to a path.
-    pub(super) fn stage(&mut self, path: &str, content: &Content, owner: Owner, mode: u32) -> io::Result<()> {
+    pub(super) fn stage(&mut self, path: &str, content: &Content, access: Access) -> io::Result<()> {
+        let user = self.user;
         let root = self.files.root();
         if self.staged.is_empty() {
             mkdirat(root.top(), STAGED, Mode::RWXU)?;
         }
         let staged = Path::new(STAGED).join(self.staged.len().to_string());
-        self.staged.push((path.to_owned(), owner));
+        self.staged.push(path.to_owned());
 
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL;
         let file = match content {
             Content::Symlink(target) => {
                 let (staging, name) = root.locate(&staged)?;
                 symlinkat(target, staging, name)?;
-                return attributes(owner, mode).apply_to_symlink(staging, name);
+                return apply(access, user, |attributes| attributes.apply_to_symlink(staging, name));
             }
             Content::Inline(inline) => {
                 let file = root.file(&staged, flags)?;
@@ -129,12 +133,12 @@ impl Root {
                 file
             }
         };
-        attributes(owner, mode).apply(&file)?;
+        apply(access, user, |attributes| attributes.apply(&file))?;
         if self.staged.len() <= FEW_FILES { file.sync_all() } else { Ok(()) }
     }
 
     /// Moves the staged files to their paths, and waits until that is on the disk.
-    pub(super) fn commit(&mut self) -> io::Result<()> {
+    pub(super) fn commit(&mut self, access: &AccessList) -> io::Result<()> {
         let staged = std::mem::take(&mut self.staged);
         if staged.is_empty() {
             return Ok(());
@@ -145,9 +149,9 @@ impl Root {
             system::files::sync_file_system(&staging)?;
         }
 
-        for (number, (path, owner)) in staged.iter().enumerate() {
+        for (number, path) in staged.iter().enumerate() {
             let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
-            renameat(&staging, number.to_string(), self.create_folder(parent, *owner)?, name)?;
+            renameat(&staging, number.to_string(), self.create_folder(parent, access)?, name)?;
         }
         self.clear_staged()?;
 
@@ -156,35 +160,37 @@ impl Root {
             return system::files::sync_file_system(root.top());
         }
         // Any folder on the way to a file may be new.
-        let changed: BTreeSet<_> = staged.iter().flat_map(|(path, _)| Path::new(path).ancestors().skip(1)).collect();
+        let changed: BTreeSet<_> = staged.iter().flat_map(|path| Path::new(path).ancestors().skip(1)).collect();
         changed.into_iter().try_for_each(|path| root.folder(path)?.sync_all())
     }
 
-    /// Opens a folder. Those that are missing are created for an owner.
-    pub(super) fn create_folder(&mut self, path: &str, owner: Owner) -> io::Result<&File> {
-        self.files.root().folder_with(path.as_ref(), &mut |parent, name| {
+    /// Opens a folder, and creates those that are missing.
+    pub(super) fn create_folder(&mut self, path: &str, access: &AccessList) -> io::Result<&File> {
+        let is_missing = self.files.root().folder(path.as_ref()).is_err();
+        for folder in parents_of(path).chain([path]).filter(|_| is_missing) {
+            let (parent, name) = self.files.root().locate(folder.as_ref())?;
             let is_new = mkdirat(parent, name, Mode::RWXU).is_ok();
-            let folder = open_folder(parent, name)?;
             if is_new {
-                attributes(owner, FOLDER_MODE).apply(&folder)?;
+                self.set_folder(folder, access.of_folder(folder))?;
             }
-            Ok(folder)
-        })
+        }
+        self.files.root().folder(path.as_ref())
     }
 
-    /// Removes a file, with the folders that this leaves empty.
     pub(super) fn remove(&mut self, path: &str) -> io::Result<()> {
-        let root = self.files.root();
-        let (folder, name) = root.locate(path.as_ref())?;
-        unlinkat(folder, name, AtFlags::empty())?;
-        for outer in Path::new(path).ancestors().skip(1).filter(|outer| !outer.is_empty()) {
-            let (folder, name) = root.locate(outer)?;
-            let _ = unlinkat(folder, name, AtFlags::REMOVEDIR);
+        let (folder, name) = self.files.root().locate(path.as_ref())?;
+        Ok(unlinkat(folder, name, AtFlags::empty())?)
+    }
+
+    pub(super) fn remove_if_empty(&mut self, folder: &str) {
+        if let Ok((parent, name)) = self.files.root().locate(folder.as_ref()) {
+            let _ = unlinkat(parent, name, AtFlags::REMOVEDIR);
         }
-        Ok(())
     }
 }
 
-const fn attributes(Owner(user, group): Owner, mode: u32) -> Attributes {
-    Attributes { mode: Some(mode & 0o777), modified: None, owner: Some((user, group)) }
+/// Sets an owner and permissions. A rootless engine only has some ids, so the file may go to the container's `user` instead.
+fn apply(Access { owner, mode }: Access, user: Owner, set: impl Fn(Attributes) -> io::Result<()>) -> io::Result<()> {
+    let of = |Owner(user, group)| Attributes { mode: Some(mode & 0o777), modified: None, owner: Some((user, group)) };
+    set(of(owner)).or_else(|_| set(of(user)))
 }

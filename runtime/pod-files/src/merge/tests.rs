@@ -34,11 +34,13 @@ fn change_arrives_unless_a_container_has_made_another() {
             submit(root.path(), &files(first));
             let _ = theirs.map_or_else(|| fs::remove_file(&file), |text| fs::write(&file, text));
             assert_eq!(is_changed(root.path()).unwrap(), first.is_some() && theirs != first);
-            let is_conflict = theirs != first && ours != first && theirs != ours;
+            // A new version beats the deletion of the old one.
+            let arrives = theirs == first || (theirs.is_none() && ours != first);
+            let is_conflict = !arrives && ours != first && theirs != ours;
             // A file that is no longer submitted belongs to the container after one warning.
             for is_named in [is_conflict, is_conflict && ours.is_some()] {
                 assert_eq!(submit(root.path(), &files(ours)) == ["x"], is_named, "{first:?} {theirs:?} {ours:?}");
-                assert_eq!(fs::read_to_string(&file).ok().as_deref(), if theirs == first { ours } else { theirs });
+                assert_eq!(fs::read_to_string(&file).ok().as_deref(), if arrives { ours } else { theirs });
             }
         }
     }
@@ -163,4 +165,52 @@ fn inline_file_keeps_its_time() {
     seed.files[0].modified = Some(time);
     seed.merge(root.path()).unwrap();
     assert_eq!(fs::metadata(root.path().join("a/b")).unwrap().modified().unwrap(), time);
+}
+
+#[test]
+fn files_and_folders_get_the_permissions_that_they_have_at_their_owner() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    let own = fs::metadata(root).unwrap();
+    let access = |mode| Access { owner: Owner(own.uid(), own.gid()), mode };
+    let modes =
+        || ["", "docs", "docs/a", "keys", "keys/a"].map(|path| root.join(path).metadata().unwrap().mode() & 0o777);
+    let submit_with = |keys| {
+        let mut list = AccessList::new(access(0o750));
+        list.add_folder("keys", access(keys));
+        list.add_file("keys/a", access(0o600));
+        let list = String::from_utf8(list.encode().unwrap()).unwrap();
+        submit(root, &[(ACCESS_LIST, &list), ("docs/a", ""), ("keys/a", "")]);
+    };
+    submit_with(0o700);
+    assert_eq!(modes(), [0o750, 0o750, 0o640, 0o700, 0o600]);
+    assert!(!root.join(ACCESS_LIST).exists());
+
+    fs::set_permissions(root.join("docs"), Permissions::from_mode(0o770)).unwrap();
+    submit_with(0o710);
+    assert_eq!(modes(), [0o750, 0o770, 0o640, 0o710, 0o600]);
+}
+
+#[test]
+fn files_keep_their_owner_only_in_a_container_that_starts_as_root() {
+    let list = AccessList::new(Access { owner: Owner(1000, 100), mode: 0o755 }).encode().unwrap();
+    let owner_for = |user| {
+        let file = InlineFile { path: ACCESS_LIST.to_owned(), bytes: list.clone(), mode: 0o644, modified: None };
+        Submitted::of_files(vec![file]).take_access(user).unwrap().of_file("a", 0o644).owner
+    };
+    assert_eq!([Owner(0, 0), Owner(101, 101)].map(owner_for), [Owner(1000, 100), Owner(101, 101)]);
+}
+
+#[test]
+fn empty_folder_that_a_container_has_removed_stays_away() {
+    let original = tempfile::tempdir().unwrap();
+    let root = tempfile::tempdir().unwrap();
+    let [from, to] = [original.path(), root.path()];
+    ["lock", "old"].iter().for_each(|name| fs::create_dir(from.join(name)).unwrap());
+    let merge = || Seed { original: Some(from.to_owned()), ..seed(to, &[]) }.merge(to).unwrap();
+    merge();
+    fs::remove_dir(to.join("lock")).unwrap();
+    fs::rename(from.join("old"), from.join("new")).unwrap();
+    assert!(merge().is_empty());
+    assert_eq!(["lock", "new", "old"].map(|name| to.join(name).exists()), [false, true, false]);
 }

@@ -19,10 +19,10 @@ use anyhow::Context as _;
 use archive::{Details, Entry, Kind};
 use compose::SINGLE_FILE;
 use kernel::Digest;
-use layout::{EARLIER, Place, Scope, is_trusted};
-use pod_files::merge::{Fetched, RECORD, Record, digest_of_record, digest_of_symlink, is_reserved};
+use pod_files::merge::{FOLDER, Fetched, RECORD, Record, digest_of_record, digest_of_symlink, is_reserved};
 use serde::{Deserialize, Serialize};
 
+use super::home::Home;
 use crate::{
     delivery::{Delivery, cannot_write, history::Batch, list, versions},
     text::count,
@@ -42,15 +42,9 @@ pub(super) struct Known {
     /// The permissions that each file had in the volume, and those that it had been sent with.
     #[serde(default)]
     modes: BTreeMap<String, (u32, Option<u32>)>,
-}
-
-/// The user's side of a mount.
-#[derive(Clone)]
-pub(super) struct Home {
-    pub(super) path: PathBuf,
-    pub(super) is_file: bool,
-    /// Whether the workload has gone on with another copy of the volume.
-    pub(super) is_outdated: bool,
+    /// The versions of the user's files that a container has changed, but that stay because her tools trust them.
+    #[serde(default)]
+    pub(super) superseded: BTreeMap<String, Digest>,
 }
 
 /// The contents of a volume.
@@ -58,6 +52,8 @@ pub(super) struct Home {
 struct Contents {
     files: Versions,
     modes: Modes,
+    /// When each regular file was modified, in seconds since 1970 and nanoseconds.
+    times: BTreeMap<PathBuf, (i64, u32)>,
     folders: BTreeSet<PathBuf>,
     /// The further names of files with hard links.
     aliases: BTreeMap<PathBuf, Vec<PathBuf>>,
@@ -67,7 +63,7 @@ struct Contents {
 impl Contents {
     fn read(input: impl Read) -> anyhow::Result<Self> {
         let mut contents = Self::default();
-        archive::read(input, |Entry { path, kind, mode, content, .. }| {
+        archive::read(input, |Entry { path, kind, mode, modified, details, content, .. }| {
             let digest = match kind {
                 Kind::File if path == Path::new(RECORD) => {
                     contents.sent = serde_json::from_reader(io::BufReader::new(content)).unwrap_or_default();
@@ -76,6 +72,8 @@ impl Contents {
                 _ if is_reserved(&path) => None,
                 Kind::File => {
                     contents.modes.extend(mode.map(|mode| (path.clone(), mode)));
+                    let time = details.modified.or(modified.map(|seconds| (seconds, 0)));
+                    contents.times.extend(time.map(|time| (path.clone(), time)));
                     Some(Digest::of_content(content)?)
                 }
                 Kind::Symlink(target) => Some(digest_of_symlink(&target)),
@@ -95,6 +93,11 @@ impl Contents {
             anyhow::Ok(())
         })?;
         Ok(contents)
+    }
+
+    /// Returns the digest that a record would have for a path.
+    fn digest(&self, name: &Path) -> Option<Digest> {
+        self.files.get(name).copied().or(self.folders.contains(name).then_some(FOLDER))
     }
 
     fn sent_mode(&self, name: &Path) -> Option<u32> {
@@ -149,13 +152,16 @@ impl Home {
 
         // A result that the user has removed comes again, since the workload may have written it again.
         let is_empty = !self.is_file && fs::read_dir(&self.path).map_or(true, |mut all| all.next().is_none());
+        base.retain(|_, digest| *digest != FOLDER || !is_empty);
         let is_wanted = |name: &PathBuf, digest: &Digest| {
             is_empty || base.get(name) != Some(digest) || sent.get(name) != Some(digest) && !self.has(name)
         };
         let mut wanted = volume.files.clone();
         wanted.retain(|name, digest| is_wanted(name, digest));
+        self.add_linked(&volume, &mut wanted);
         let is_conflict = |(name, digest): &(&PathBuf, &Digest)| {
-            base.get(*name).is_some_and(|base| self.version(name).is_some_and(|own| own != **digest && own != *base))
+            let base = base.get(*name).filter(|_| !self.is_trusted(name));
+            base.is_some_and(|base| self.version(name).is_some_and(|own| own != **digest && own != *base))
         };
         // A program has then run on both copies, and a mix of them would be a corrupt database.
         let has_diverged = wanted.iter().filter(is_conflict).nth(1).is_some();
@@ -176,24 +182,67 @@ impl Home {
             let needed = wanted.keys().chain(volume.aliases.keys()).cloned().collect();
             self.write(open(Some(needed))?, &volume, (&wanted, mode_of), &base, known, delivery)?;
             notes.extend(list("could not set the permissions of", self.set_modes(&volume, &modes, known), 3));
+            self.set_times(&volume);
             let files = count(wanted.len(), "file");
             notes.extend((!wanted.is_empty()).then(|| format!("fetched {files} to {}", self.path.display())));
         }
 
+        self.remember(&volume, &sent, is_apart, known);
+        Ok(notes)
+    }
+
+    /// Notes how a volume differs from what was `sent` to it. It `is_apart` if it was saved among the earlier versions.
+    fn remember(&self, volume: &Contents, sent: &Versions, is_apart: bool, known: &mut Known) {
         let seen = |(name, mode): (&PathBuf, &u32)| Some((name.to_str()?.to_owned(), (*mode, volume.sent_mode(name))));
         known.modes = volume.modes.iter().filter_map(seen).collect();
         known.written.retain(|name, _| volume.files.contains_key(Path::new(name)));
         known.fetched = Fetched { follows: Some(digest_of_record(&volume.sent)), changes: BTreeMap::new() };
-        for name in sent.keys().chain(volume.files.keys()) {
-            let digest = volume.files.get(name).copied();
+        for name in sent.keys().chain(volume.files.keys()).chain(&volume.folders) {
+            let digest = volume.digest(name);
             let Some(text) = name.to_str().filter(|_| digest != sent.get(name).copied()) else { continue };
-            known.written.extend(digest.map(|digest| (text.to_owned(), digest)));
-            // What was set aside isn't the start of the user's next version.
-            if !self.is_trusted(name) && (is_apart || digest.is_none() || self.has(name)) {
+            known.written.extend(volume.files.get(name).map(|digest| (text.to_owned(), *digest)));
+
+            let is_set_aside = || digest.is_some() && self.set_aside(name).map(|(_, copy)| copy) == digest;
+            let is_trusted = self.is_trusted(name);
+            let is_base = !is_trusted && (is_apart || digest.is_none() || self.has(name)) || is_set_aside();
+            if is_base {
                 known.fetched.changes.insert(text.to_owned(), digest);
             }
+            if is_base && is_trusted && self.version(name) == sent.get(name).copied() {
+                known.superseded.extend(sent.get(name).map(|own| (text.to_owned(), *own)));
+            }
         }
-        Ok(notes)
+    }
+
+    /// Adds the other names of the `wanted` files with hard links, where that replaces nothing but the same content.
+    fn add_linked(&self, volume: &Contents, wanted: &mut Versions) {
+        for (first, aliases) in &volume.aliases {
+            let names = || aliases.iter().chain([first]);
+            let Some(digest) = names().find_map(|name| wanted.get(name)).copied() else { continue };
+            for name in names().filter(|name| !self.is_trusted(name) && self.version(name) == Some(digest)) {
+                wanted.insert(name.clone(), digest);
+            }
+        }
+    }
+
+    /// Gives the user's files the later times of their equal copies, as after `touch`.
+    fn set_times(&self, volume: &Contents) {
+        let Ok(root) = self.path.canonicalize() else { return };
+        for (name, &(seconds, nanoseconds)) in &volume.times {
+            let path = self.local(name);
+            let time = (seconds, i64::from(nanoseconds));
+            let is_earlier = path.symlink_metadata().is_ok_and(|own| (own.mtime(), own.mtime_nsec()) < time);
+            if is_earlier && self.is_own_copy(&root, name, volume) {
+                // Users may choose a disk that refuses this.
+                let _ = versions::set_time(&path, time.0, time.1);
+            }
+        }
+    }
+
+    /// Returns whether the user has a file with the content that it has in the volume, which a container may change.
+    fn is_own_copy(&self, root: &Path, name: &Path, volume: &Contents) -> bool {
+        let is_direct = self.is_file || self.local(name).canonicalize().is_ok_and(|real| real == root.join(name));
+        is_direct && !self.is_trusted(name) && self.version(name).as_ref() == volume.files.get(name)
     }
 
     /// Returns the permissions for the files that the user has too: her own, with the changes of containers. Nobody else gains the
@@ -215,17 +264,12 @@ impl Home {
         let mut failed = Vec::new();
         for (name, mode) in modes {
             let is_changed = known.base_mode(name, volume).is_some_and(|base| volume.modes.get(name) != Some(&base));
-            if !is_changed || self.is_trusted(name) || self.mode(name).is_none_or(|own| own == *mode) {
+            if !is_changed || self.mode(name).is_none_or(|own| own == *mode) || !self.is_own_copy(&root, name, volume) {
                 continue;
             }
             let path = self.local(name);
-            let is_direct = self.is_file || path.canonicalize().is_ok_and(|real| real == root.join(name));
-            if is_direct
-                && self.version(name).as_ref() == volume.files.get(name)
-                && fs::set_permissions(&path, Permissions::from_mode(*mode)).is_err()
-            {
-                failed.push(path);
-            }
+            let changed = fs::set_permissions(&path, Permissions::from_mode(*mode));
+            failed.extend(changed.err().map(|_| path));
         }
         failed
     }
@@ -237,9 +281,18 @@ impl Home {
         let mut own = Vec::new();
         let mut folders = BTreeSet::new();
         for (name, digest) in base.iter().filter(|(name, _)| !volume.files.contains_key(*name)) {
+            if let Some((copy, _)) = self.set_aside(name).filter(|(_, copy)| copy == digest) {
+                fs::remove_file(copy)?;
+            }
             let path = root.join(name);
             let is_direct = path.parent().is_some_and(|parent| parent.canonicalize().is_ok_and(|real| real == parent));
-            if !is_direct || self.is_trusted(name) || self.version(name) != Some(*digest) {
+            if !is_direct || self.is_trusted(name) {
+                continue;
+            }
+            if *digest == FOLDER {
+                folders.insert(name.as_path());
+            }
+            if self.version(name) != Some(*digest) {
                 continue;
             }
             if known.written(name) == Some(*digest) {
@@ -287,10 +340,23 @@ impl Home {
                 let Entry { path, kind, mode, modified, size, content, .. } = entry;
                 let mut copy = tempfile::tempfile()?;
                 io::copy(content, &mut copy)?;
+                let mut first = None;
                 for path in aliases.iter().chain([&path]).filter(|path| wanted.contains_key(*path)).cloned() {
                     copy.rewind()?;
-                    let (kind, details, extents) = (kind.clone(), Details::default(), Vec::new());
-                    stage(Entry { path, kind, mode, modified, details, size, extents, content: &mut copy })?;
+                    let kind =
+                        first.clone().filter(|_| kind == Kind::File).map_or_else(|| kind.clone(), Kind::HardLink);
+                    first.get_or_insert_with(|| path.clone());
+                    let details = Details::default();
+                    stage(Entry {
+                        path,
+                        kind,
+                        mode,
+                        modified,
+                        details,
+                        size,
+                        extents: Vec::new(),
+                        content: &mut copy,
+                    })?;
                 }
                 Ok(())
             }
@@ -304,47 +370,11 @@ impl Home {
 
     /// Returns the version that a new one may replace, as a [`Delivery`] names it.
     fn replaced(&self, name: &Path, base: &Versions, known: &Known) -> Option<Digest> {
-        let base = base.get(name).copied();
+        let base = base.get(name).copied().filter(|digest| *digest != FOLDER);
         match fs::read_link(self.local(name)) {
             Ok(target) if base == Some(digest_of_symlink(&target)) => Some(Digest::of(target.as_os_str().as_bytes())),
             _ if self.is_trusted(name) => known.written(name).or(base).or(Some(Digest([0; 32]))),
             _ => base,
-        }
-    }
-
-    /// Returns where a file goes. A mount that the user's tools trust, such as `~/.ssh`, is set aside as a whole.
-    fn place(&self, name: &Path) -> Place {
-        let root = if self.is_file { self.path.parent().unwrap_or(&self.path) } else { &self.path };
-        let is_plain = |part: &&std::ffi::OsStr| !is_trusted(part) || *part == EARLIER;
-        let folder: PathBuf = root.iter().take_while(is_plain).collect();
-        let name = self.local(name).iter().skip(folder.iter().count()).collect();
-        Place { folder, in_project: PathBuf::new(), inner: PathBuf::new(), name, scope: Scope::Project }
-    }
-
-    fn is_trusted(&self, name: &Path) -> bool {
-        self.local(name).iter().any(is_trusted)
-    }
-
-    pub(super) fn local(&self, name: &Path) -> PathBuf {
-        if self.is_file { self.path.clone() } else { self.path.join(name) }
-    }
-
-    fn has(&self, name: &Path) -> bool {
-        self.local(name).symlink_metadata().is_ok()
-    }
-
-    /// Returns the permissions of the user's file, if it is a regular one.
-    fn mode(&self, name: &Path) -> Option<u32> {
-        self.local(name).symlink_metadata().ok().filter(fs::Metadata::is_file).map(|file| file.mode() & 0o777)
-    }
-
-    /// Returns the digest of the user's file or link.
-    pub(super) fn version(&self, name: &Path) -> Option<Digest> {
-        let path = self.local(name);
-        match fs::read_link(&path) {
-            Ok(target) => Some(digest_of_symlink(&target)),
-            Err(_) if path.is_file() => Digest::of_content(File::open(path).ok()?).ok(),
-            Err(_) => None,
         }
     }
 }
@@ -355,7 +385,7 @@ fn allowed_by_umask() -> io::Result<u32> {
     Ok((probe.path().metadata()?.mode() & 0o777) | 0o700)
 }
 
-/// Returns the files of a record, which a container may have written.
+/// Returns the files and folders of a record, which a container may have written.
 fn versions_in(record: &Record) -> Versions {
     let files = record.iter().filter_map(|(name, (digest, _))| Some((archive::inside(name.as_ref())?, *digest)));
     files.filter(|(name, _)| !is_reserved(name)).collect()

@@ -11,7 +11,7 @@ use std::{
 
 use system::files::Stamp;
 
-use super::changes::{Home, Known};
+use super::{changes::Known, home::Home};
 use crate::packing::listing::Listing;
 
 /// Identifies one version of one file: its device, its inode and its `ctime`.

@@ -1,16 +1,26 @@
 //! A temporary folder stands for the volume, which gets its files as at a provider.
 #![allow(clippy::unwrap_used)]
 
-use std::os::unix::fs::symlink;
+use std::{os::unix::fs::symlink, process::Command};
 
+use compose::Permitted;
 use kernel::IntentId;
 use pod_files::{
     Owner,
-    merge::{FETCHED, InlineFile, Seed},
+    merge::{FETCHED, Seed},
 };
 use tempfile::TempDir;
 
 use super::*;
+use crate::{
+    events::Silent,
+    packing::{
+        decisions::with_decisions,
+        listing::{Walk, Written},
+        mount::LocalMount,
+    },
+    volumes::fetch::sending::{as_base, written},
+};
 
 struct Mount {
     root: TempDir,
@@ -50,29 +60,53 @@ impl Mount {
         .collect()
     }
 
+    /// Lists the user's folder; fails if that needs a decision.
+    fn list(&self) -> anyhow::Result<LocalMount> {
+        let home = self.path("home").canonicalize().unwrap();
+        let known = serde_json::from_value(serde_json::to_value(&self.known).unwrap()).unwrap();
+        let written = Written { symlinks: self.path("links"), ..written(&home, [known].into_iter()) };
+        with_decisions(&Silent, |undecided| {
+            let walk = Walk::for_container(Permitted::default(), undecided);
+            LocalMount::list_with(&home, String::new(), walk, Some(&written))
+        })
+    }
+
     fn submit(&self) -> Vec<String> {
-        let all = self.files("home");
-        let visible = all.iter().filter(|file| !file.starts_with('.')).map(|file| file.split_once('=').unwrap());
-        let file = |path: &str, bytes| InlineFile { path: path.to_owned(), bytes, mode: 0o644, modified: None };
-        let mut files: Vec<_> = visible.map(|(name, text)| file(name, text.into())).collect();
-        files.push(file(FETCHED, serde_json::to_vec(&self.known.fetched).unwrap()));
+        let local = self.list().unwrap();
+        let original = tempfile::tempdir().unwrap();
+        for file in &local.listing.files {
+            let copy = original.path().join(&file.name);
+            match fs::read_link(&file.path) {
+                Ok(target) => symlink(target, copy).unwrap(),
+                Err(_) if file.is_folder => fs::create_dir(copy).unwrap(),
+                Err(_) => drop(fs::copy(&file.path, copy).unwrap()),
+            }
+        }
+        let fetched = serde_json::from_value(serde_json::to_value(&self.known.fetched).unwrap()).unwrap();
+        fs::write(original.path().join(FETCHED), serde_json::to_vec(&as_base(fetched, &local)).unwrap()).unwrap();
         let own = self.root.path().metadata().unwrap();
         let seed = Seed {
             volume: 0,
             owner: Owner(own.uid(), own.gid()),
-            files,
-            original: None,
+            files: Vec::new(),
+            original: Some(original.path().to_owned()),
             record: None,
             earlier: Record::new(),
         };
         seed.merge(&self.path("volume")).unwrap()
     }
 
+    /// Submits the folder to a new workload, and returns the files of that.
+    fn submit_anew(&self) -> Vec<String> {
+        fs::remove_dir_all(self.path("volume")).unwrap();
+        fs::create_dir(self.path("volume")).unwrap();
+        assert!(self.submit().is_empty());
+        self.files("volume")
+    }
+
     fn fetch(&mut self) -> Vec<String> {
-        let mut archive = tar::Builder::new(Vec::new());
-        archive.follow_symlinks(false);
-        archive.append_dir_all(".", self.path("volume")).unwrap();
-        let archive = archive.into_inner().unwrap();
+        let archive = Command::new("tar").arg("-C").arg(self.path("volume")).args(["-cf", "-", "."]).output();
+        let archive = archive.unwrap().stdout;
         let home = Home { path: self.path("home"), is_file: false, is_outdated: false };
         let mut delivery = Delivery::new(
             "app".into(),
@@ -146,8 +180,80 @@ fn links_are_not_followed_and_trusted_names_are_set_aside() {
     assert!(files[0].starts_with(".envrc.untrusted-"), "{files:?}");
     assert_eq!(files[1..], ["data.app/b=2"]);
     assert_eq!(mount.files("outside"), ["a=1", "b=1"]);
+}
+
+#[test]
+fn a_new_workload_gets_all_that_the_last_one_wrote_under_its_own_names() {
+    let mut mount = Mount::new(&[]);
+    let names = [".cache/a", ".env", ".git/config", ".git/refs/a", ".ssh/id", ".storage/.env", ".storage/auth"];
+    mount.write("volume", &names.map(|name| (name, "1")));
+    fs::create_dir(mount.path("volume/.storage/empty")).unwrap();
+    symlink("/dev/stdout", mount.path("volume/log")).unwrap();
+    assert!(mount.fetch().contains(&".env.untrusted-volume=1".to_owned()));
+
+    let mut files = mount.submit_anew();
+    files.retain(|file| !file.starts_with(".git/HEAD") && !file.starts_with("log="));
+    assert_eq!(files, names.map(|name| format!("{name}=1")));
+    assert!(mount.path("volume/.storage/empty").is_dir());
+    assert_eq!(fs::read_link(mount.path("volume/log")).unwrap(), Path::new("/dev/stdout"));
+
+    mount.write("volume", &[(".env", "2"), (".ssh/id", "")]);
+    fs::remove_file(mount.path("volume/log")).unwrap();
+    mount.fetch();
+    assert!(mount.submit().is_empty());
+    assert!(mount.submit_anew().contains(&".env=2".to_owned()));
+    assert_eq!([".ssh/id", "log"].map(|name| mount.path("volume").join(name).symlink_metadata().is_ok()), [false; 2]);
+}
+
+#[test]
+fn a_provider_cannot_get_a_file_of_the_user_by_writing_one_with_its_name() {
+    for (name, text) in [(".netrc", "secret"), (".storage/own", "secret"), (".env", "secret")] {
+        let mut mount = Mount::new(&[]);
+        mount.write("volume", &[(".netrc", "1"), (".storage/auth", "1"), (".env", "1"), (".cache/token", "1")]);
+        mount.fetch();
+        mount.write("home", &[(".cache/token", "secret")]);
+        assert!(!mount.submit_anew().iter().any(|file| file.contains("secret")));
+        mount.write("home", &[(name, text)]);
+        assert!(mount.list().is_err_and(|error| error.to_string().contains("may hold secrets")), "{name}");
+    }
+}
+
+#[test]
+fn the_newer_version_of_a_trusted_file_is_sent() {
+    let mut mount = Mount::new(&[(".tomboloignore", "!.env"), (".env", "sample")]);
+    mount.write("volume", &[(".env", "key")]);
+    mount.fetch();
+    assert_eq!(mount.submit_anew(), [".env=key"]);
+    mount.write("home", &[(".env", "edited")]);
+    assert_eq!(mount.submit_anew(), [".env=edited"]);
+}
+
+#[test]
+fn a_copy_that_was_set_aside_for_another_mount_needs_a_decision() {
+    let mount = Mount::new(&[]);
+    mount.write("home", &[("wiki/.env.untrusted-volume", "key")]);
+    assert!(mount.list().is_err());
+    mount.write("home", &[(".tomboloignore", "!/wiki/.env.untrusted-volume")]);
+    assert_eq!(mount.submit_anew(), ["wiki/.env=key"]);
+}
+
+#[test]
+fn removed_folders_times_and_hard_links_arrive() {
+    let mut mount = Mount::new(&[("a", "1"), ("stamp", "1")]);
+    fs::create_dir(mount.path("home/lock")).unwrap();
     mount.submit();
-    assert!(mount.path("volume/.envrc").exists());
+    let later = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1 << 32);
+    File::open(mount.path("volume/stamp")).unwrap().set_modified(later).unwrap();
+    fs::rename(mount.path("volume/lock"), mount.path("volume/next")).unwrap();
+    fs::hard_link(mount.path("volume/a"), mount.path("volume/b")).unwrap();
+    mount.fetch();
+    assert_eq!(["home/lock", "home/next"].map(|name| mount.path(name).exists()), [false, true]);
+    assert_eq!(mount.path("home/stamp").metadata().unwrap().modified().unwrap(), later);
+    assert_eq!(mount.path("home/a").metadata().unwrap().nlink(), 2);
+
+    fs::remove_dir(mount.path("volume/next")).unwrap();
+    mount.fetch();
+    assert!(!mount.path("home/next").exists());
 }
 
 #[test]
