@@ -432,7 +432,7 @@ impl kernel::Manager for Manager {
             Input::Delete { ticket, id, deletes_data } => respond(ticket, id, self.delete(cx, id, deletes_data), cx),
             Input::DeleteData { ticket, id } => respond(ticket, id, self.delete_data(cx, id), cx),
             Input::Restore { ticket, id } => {
-                let result = self.change_data(cx, id, IntentState::restore_deleted);
+                let result = self.restore_deleted(cx, id);
                 respond(ticket, id, result, cx);
             }
             Input::Control { ticket, id, control: Control::User(command) } => {

@@ -74,6 +74,18 @@ impl VolumeView {
     }
 }
 
+/// The place of a replica's containers, whose own files outlast a stop.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ContainerPlace {
+    pub place: PlaceId,
+    /// The provider's name for the replica.
+    pub workload: String,
+    /// The name of its workload in the intent.
+    pub component: String,
+    /// Whether the replica has a contract, under which the containers may run.
+    pub is_placed: bool,
+}
+
 /// What would become of an intent's data if its owner stopped all its services now, or deleted it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Forecast {
@@ -81,6 +93,8 @@ pub struct Forecast {
     pub after_stop: Vec<KeptData>,
     /// The replicas whose files outside of volumes don't outlast a stop.
     pub losing_files: Vec<String>,
+    /// Those whose files don't outlast a restart either.
+    pub losing_files_at_restart: Vec<String>,
     /// The volumes and accounts after a deletion.
     pub after_deletion: Vec<KeptData>,
 }

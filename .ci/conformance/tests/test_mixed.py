@@ -73,7 +73,11 @@ def test_a_shop_moves_into_the_cluster_with_its_data_and_stays_private(borrow, l
 
     assert order("pear") == "1"
     eventually(lambda: orders() == "1 pear")
-    mira("move", "app", "--to", cluster.name, "--timeout", "5m")
+    mira.sh("worker", "echo mine >/tmp/notes")
+    refused = mira.attempt("move", "app", "--to", cluster.name)
+    assert refused.returncode != 0
+    assert "--discard-files" in refused.stderr
+    mira("move", "app", "--to", cluster.name, "--discard-files", "--timeout", "5m")
     eventually(lambda: not docker.guests())
     assert order("plum") == "2"
     eventually(lambda: orders() == "1 pear, 2 plum")

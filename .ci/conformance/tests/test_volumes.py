@@ -1,5 +1,6 @@
 """What a volume starts with, and what its data survives."""
 
+import os
 import random
 import tarfile
 
@@ -128,6 +129,27 @@ def test_a_submitted_folder_is_a_writable_copy(mira):
     mira.sh("main", "echo added >>/site/pages/first")
     mira.restart("main")
     assert mira.sh("main", "cat /site/pages/first") == "mine\nadded"
+
+
+def test_a_writable_copy_keeps_its_owner_and_its_permissions(mira):
+    mira.write("site/keys/id", "mine\n")
+    for path, mode in [("site", 0o750), ("site/keys", 0o700), ("site/keys/id", 0o600)]:
+        (mira.folder / path).chmod(mode)
+        os.chown(mira.folder / path, 1000, 100)
+    mira.submit("services: {main: {image: @tools, volumes: [./site:/site]}}")
+    mira.restart("main")
+    seen = mira.sh("main", "stat -c %a:%u:%g /site /site/keys /site/keys/id; ls -A /site")
+    assert seen.split() == ["750:1000:100", "700:1000:100", "600:1000:100", "keys"]
+
+
+def test_a_new_workload_gets_the_hidden_files_of_the_last_one(mira):
+    text = "services: {main: {image: @tools, volumes: [./data:/data]}}"
+    mira.submit(text)
+    mira.sh("main", "cd /data; mkdir .storage; echo key >.env; echo owner >.storage/auth")
+    mira("delete", "app", "--wait")
+    assert not (mira.folder / "data/.env").exists()
+    mira.submit(text)
+    assert mira.sh("main", "cat /data/.env /data/.storage/auth") == "key\nowner"
 
 
 @pytest.mark.parametrize("ephemeral", ["false", "true"])

@@ -22,7 +22,8 @@ use orchestrator::{
 
 use super::{
     State,
-    schema::{CreateQuery, Created},
+    schema::{CreateQuery, Created, SubmitQuery},
+    workloads::own_files,
 };
 use runnable::check_images;
 
@@ -95,8 +96,13 @@ pub(super) async fn submit(
 }
 
 /// Changes a live intent.
-pub(super) async fn update(state: &State, id: IntentId, intent: Intent, deletes_data: bool) -> Result<(), Problem> {
-    let command = if deletes_data {
+pub(super) async fn update(state: &State, id: IntentId, intent: Intent, query: SubmitQuery) -> Result<(), Problem> {
+    if !query.discard_files && !query.delete_data {
+        let next = intent.clone();
+        let left = state.0.agent.read(move |managers, _| managers.orchestrator.containers_left_by(&id, &next)).await?;
+        own_files::check_move(state, id, &left).await?;
+    }
+    let command = if query.delete_data {
         Command::Control(id, UserCommand::UpdateDeletingData(Box::new(intent.clone())).into())
     } else {
         Command::Update { id, intent: intent.clone() }

@@ -26,6 +26,7 @@ function Scale({ intent, replicas }) {
 
 const Restart = ({ intent, names }) => html`
   <${Act} label="Restart" isForUsers title=${`Restart ${intent.name}?`} text="Its replicas will restart on the same machines."
+    consequences=${consequences(intent, "restart")}
     fields=${names.length > 1 ? [{ name: "workload", label: "Workload", choices: [["", "all"], ...names.map((it) => [it, it])] }] : []}
     command=${(values) => `tombolo restart ${intent.id}${options(values)}`}
     run=${async ({ workload }) => void (await call("POST", `/v1/intents/${intent.id}/restart${workload ? `?${new URLSearchParams({ workload })}` : ""}`))} />`;

@@ -241,6 +241,9 @@ pub struct SubmitQuery {
     /// Whether to delete the data that stands in the way of a change, or that an ended intent of the same name has left.
     #[serde(default)]
     pub delete_data: bool,
+    /// Whether a new `where` may move containers that have written files outside volumes, which are then lost.
+    #[serde(default)]
+    pub discard_files: bool,
 }
 
 /// The query of `POST /v1/intents`.
@@ -301,10 +304,13 @@ pub struct ServiceNames {
 
 /// The body of `POST /v1/intents/{id}/move`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MoveBody {
     /// The name or key of the domain to move to.
     pub to: String,
+    /// Whether to move containers that have written files outside volumes, which are then lost.
+    #[serde(default)]
+    pub discard_files: bool,
 }
 
 /// The body of `POST /v1/intents/{id}/scale`.

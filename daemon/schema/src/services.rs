@@ -84,7 +84,7 @@ pub struct PortBody {
 pub struct Restarted {
     /// The intent's id.
     pub id: IntentId,
-    /// A warning that other services in the same workload are also being restarted; left out if they aren't.
+    /// A warning that other services in the same workload restart too, or that files are lost; left out if neither happens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! What stopping, starting or deleting an intent would do to its data, in words.
+//! What stopping, starting, restarting or deleting an intent would do to its data, in words.
 
 use agent::Managers;
 use daemon_schema::Consequences;
@@ -15,9 +15,7 @@ const NO_VOLUMES: &str = "it has no volumes";
 pub fn of_stop(managers: &Managers, now: Time, id: &IntentId) -> Consequences {
     let forecast = managers.orchestrator.forecast(id, now);
     let mut all = of_data(&forecast.after_stop, now);
-    if !forecast.losing_files.is_empty() {
-        all.warnings.push(format!("the files of {} outside volumes are lost", listed(&forecast.losing_files)));
-    }
+    all.warnings.extend(lost_files(&forecast.losing_files));
     let volumes = managers.orchestrator.volumes_of(id);
     if let Some(VolumeView { application, .. }) = volumes.iter().find(|view| view.mounted_path().is_some()) {
         all.notes.push(format!(
@@ -25,6 +23,21 @@ pub fn of_stop(managers: &Managers, now: Time, id: &IntentId) -> Consequences {
         ));
     }
     all
+}
+
+/// With a `workload` or a replica, only that one restarts.
+pub fn of_restart(managers: &Managers, now: Time, id: &IntentId, workload: Option<&str>) -> Consequences {
+    let mut losing = managers.orchestrator.forecast(id, now).losing_files_at_restart;
+    let replicas = managers.orchestrator.workloads(id);
+    let is_meant = |name: &String, wanted| {
+        name == wanted || replicas.iter().any(|replica| replica.name == *name && replica.component == wanted)
+    };
+    losing.retain(|name| workload.is_none_or(|wanted| is_meant(name, wanted)));
+    Consequences { notes: Vec::new(), warnings: Vec::from_iter(lost_files(&losing)) }
+}
+
+fn lost_files(replicas: &[String]) -> Option<String> {
+    (!replicas.is_empty()).then(|| format!("the files of {} outside volumes are lost", listed(replicas)))
 }
 
 pub fn of_start(managers: &Managers, now: Time, id: &IntentId) -> Consequences {

@@ -54,7 +54,7 @@ pub async fn download(
         }
         Err(refusal) => refusal,
     };
-    match stopped::locate(client, name, service, from.as_ref()).await? {
+    match stopped::locate(client, name, service, from.as_ref(), &refusal).await? {
         Some((volume, inner)) => Ok(Some(InVolume { volume, from: from.to_owned(), inner, root, refusal })),
         None => Err(refusal),
     }

@@ -157,6 +157,25 @@ impl Manager {
         self.try_with(cx, id, |state, cx| state.placer.start_exited(cx, &mut state.set, names))
     }
 
+    /// Starts a deleted or ended intent again with its data, unless its name would lead to another one.
+    pub(super) fn restore_deleted(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+    ) -> Result<(), Refusal> {
+        if let Some(own) = self.intents.get(&id).filter(|own| own.intent().run.is_none())
+            && let Some((other, _)) =
+                self.intents.iter().find(|(other, state)| **other != id && is_in_the_way(state, own.intent()))
+        {
+            let text = format!(
+                "another workload is now called '{}': delete it with `tombolo delete {other}`, and then restore {id}",
+                own.intent().full_name()
+            );
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        self.change_data(cx, id, IntentState::restore_deleted)
+    }
+
     /// Carries out a command about the data of an intent.
     pub(super) fn change_data(
         &mut self,
@@ -278,7 +297,7 @@ impl Manager {
     }
 }
 
-/// Returns whether an `existing` intent keeps a `new` intent of the same name from being created from a backup, because
+/// Returns whether an `existing` intent keeps a `new` intent of the same name from being restored, because
 /// it still runs or still has data.
 fn is_in_the_way(existing: &IntentState, new: &Intent) -> bool {
     existing.intent().is_namesake(new)

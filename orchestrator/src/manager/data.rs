@@ -15,8 +15,9 @@ use crate::{
     intent_state::IntentState,
     messages::Effect,
     replica::custody::orders::OrderNews,
+    rollout::revision::Revision,
     view::DataRisk,
-    volumes::{DataAccess, Forecast, VolumeView},
+    volumes::{ContainerPlace, DataAccess, Forecast, VolumeView},
 };
 
 impl Manager {
@@ -39,6 +40,23 @@ impl Manager {
 
     pub fn volumes_of(&self, id: &IntentId) -> Vec<VolumeView> {
         self.intents.get(id).map(|state| state.set.volume_views()).unwrap_or_default()
+    }
+
+    /// Returns the places of an intent's containers, if their own files outlast a stop.
+    pub fn containers_of(&self, id: &IntentId) -> Vec<ContainerPlace> {
+        self.known_intent(id).map(|state| state.set.containers()).unwrap_or_default()
+    }
+
+    /// Returns those that a change to the `next` version would move without their files.
+    pub fn containers_left_by(&self, id: &IntentId, next: &Intent) -> Vec<ContainerPlace> {
+        let live = self.known_intent(id).filter(|state| is_live(state));
+        live.map(|state| state.set.containers_left_by(next)).unwrap_or_default()
+    }
+
+    /// Returns the same for a move to a domain.
+    pub fn containers_left_by_move(&self, id: &IntentId, domain: String) -> Vec<ContainerPlace> {
+        let Some(state) = self.known_intent(id) else { return Vec::new() };
+        self.containers_left_by(id, &Revision::move_to(&state.set, domain).intent)
     }
 
     pub fn forecast(&self, id: &IntentId, now: Time) -> Forecast {

@@ -1,5 +1,6 @@
 //! The data of replicas: what ties them to a provider, what stays after a stop, and how volumes move.
 
+mod containers;
 mod forecast;
 mod idle_data;
 pub(crate) mod keep;

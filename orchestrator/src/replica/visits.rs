@@ -163,7 +163,7 @@ impl Visits {
             return visit.refusal.clone().map(DataAccess::Failed);
         }
 
-        let holding = set.holding(visit.place.into()).ok()?;
+        let holding = set.visitable(visit.place.into()).ok()?;
         let of_replica = holding.replica.and_then(|index| set[index].place()).map(|place| place.on);
         match of_replica.or(visit.contract()) {
             Some(on) => Some(DataAccess::Ready { on, workload: holding.name.to_owned() }),
@@ -295,7 +295,7 @@ impl Visits {
 
 /// Lets the replica that uses the data in a place search at once, since a visit may have kept it waiting.
 fn wake_replica(cx: &mut Context<'_>, set: &mut ReplicaSet, place: DataPlace) {
-    if let Ok(Holding { replica: Some(index), .. }) = set.holding(place.into())
+    if let Ok(Holding { replica: Some(index), .. }) = set.visitable(place.into())
         && matches!(set[index].state, State::Waiting { .. })
     {
         set.wait(cx, index, Span::ZERO);
@@ -307,7 +307,7 @@ fn wake_replica(cx: &mut Context<'_>, set: &mut ReplicaSet, place: DataPlace) {
 /// # Errors
 /// If the place has no volumes, or if the visit `writes` and their workload may be running.
 fn holding_to_visit(set: &ReplicaSet, place: PlaceId, writes: bool) -> Result<Holding<'_>, Refusal> {
-    let holding = set.holding(place)?;
+    let holding = set.visitable(place)?;
     if writes && holding.replica.is_some_and(|index| set[index].on().is_some() || set.is_silent(index)) {
         let services = set.user_of(&holding).map(|component| component.service_names().join(" ")).unwrap_or_default();
         let text = format!("the volume is in use: run `tombolo stop {} {services}` first", set.intent.full_name());

@@ -34,7 +34,7 @@ pub(crate) async fn apply(
     let intent = posted_intent::read(&state, intent).await?;
     check_images(&state, &intent).await?;
     let notes = survey::retention_notices(&state, &intent).await?;
-    let applied = run(&state, intent, names, IfTaken::Replace, query.delete_data).await?;
+    let applied = run(&state, intent, names, IfTaken::Replace, query).await?;
     Ok(axum::Json(Applied { notes, ..applied }))
 }
 
@@ -65,8 +65,9 @@ pub(crate) async fn run(
     mut intent: Intent,
     names: Option<Vec<String>>,
     if_taken: IfTaken,
-    deletes_data: bool,
+    query: SubmitQuery,
 ) -> Result<Applied, Problem> {
+    let deletes_data = query.delete_data;
     // Of two calls at the same time, the second one must see the result of the first.
     let _turn = state.0.applying.lock().await;
     let (id, outcome) = match destination(state, intent.clone(), names, if_taken).await? {
@@ -85,7 +86,7 @@ pub(crate) async fn run(
             };
             let outcome = if state.0.agent.read(is_same).await? { "unchanged" } else { "changed" };
             // An unchanged intent may know more of its images.
-            submission::update(state, id, intent.clone(), deletes_data).await?;
+            submission::update(state, id, intent.clone(), query).await?;
             state.0.bundles.mark_submitted(uploaded);
             (id, outcome)
         }

@@ -8,6 +8,7 @@ use documents::{Described, Origin, Source};
 use orchestrator::{
     Destination,
     intent::{Component, Image},
+    view::Phase,
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -21,7 +22,7 @@ use crate::{
     State,
     answer::Answer,
     callers::ownership,
-    schema::{Applied, PlannedWorkload, SubmittedIntent},
+    schema::{Applied, PlannedWorkload, SubmitQuery, SubmittedIntent},
 };
 
 /// The name of the text in messages, and of an application without a better one.
@@ -79,7 +80,10 @@ pub(crate) async fn submit(
         notes.extend(super::survey::retention_notices(&state, &intent).await?);
         let result = if options.dry_run {
             let name = match destination {
-                Destination::New(name) => name,
+                Destination::New(name) => {
+                    notes.extend(kept_by_namesakes(&state, &name).await?);
+                    name
+                }
                 Destination::Live(_, name) => {
                     notes.push(format!("this replaces the workload '{name}'"));
                     name
@@ -91,12 +95,28 @@ pub(crate) async fn submit(
             let stored = move || bundles.iter().try_for_each(|bundle| store.put(bundle).map(drop));
             tokio::task::spawn_blocking(stored).await??;
             check_images(&state, &intent).await?;
-            let Applied { id, name, outcome, .. } = applications::run(&state, intent, names, if_taken, false).await?;
+            let Applied { id, name, outcome, .. } =
+                applications::run(&state, intent, names, if_taken, SubmitQuery::default()).await?;
+            notes.extend(kept_by_namesakes(&state, &name).await?);
             SubmittedIntent { id: Some(id), name, outcome, workloads, notes }
         };
         submitted.push(result);
     }
     Ok(axum::Json(submitted))
+}
+
+/// Returns a note for each deleted workload of this name whose data is still kept, since a new one starts without that.
+async fn kept_by_namesakes(state: &State, name: &str) -> Result<Vec<String>, Problem> {
+    let all = state.0.reader.intents().await?;
+    let namesakes = all.views().filter(|view| view.user == state.user() && view.name == name);
+    let deleted = namesakes.filter(|view| view.phase == Phase::Deleted && !view.kept.is_empty());
+    let note = |id| {
+        format!(
+            "a deleted workload of this name still has its data, which this one doesn't get. To run that one instead, \
+             restore {id} while the name is free"
+        )
+    };
+    Ok(deleted.map(|view| note(view.id)).collect())
 }
 
 /// Returns a workload as a dry run shows it.

@@ -77,7 +77,7 @@ pub(crate) async fn update(
     let read_job =
         || state.0.agent.read(move |managers, _| Some(managers.orchestrator.definition(&id)?.job()?.0.clone()));
     let earlier_job = read_job().await?;
-    super::update(&state, id, intent, query.delete_data).await?;
+    super::update(&state, id, intent, query).await?;
     state.0.bundles.mark_submitted(uploaded);
     if read_job().await? != earlier_job
         && let Some(surroundings) = &state.0.surroundings

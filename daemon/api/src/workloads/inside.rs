@@ -13,12 +13,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use containers::{COPIED, command_client};
-use daemon_channels::tunnel::PodPlace;
 use daemon_http::{
     body::{Path, UrlQuery},
     problem::Problem,
 };
-use driver::Stream;
+use daemon_views::consequences;
 use futures::StreamExt as _;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -30,16 +29,19 @@ use orchestrator::{
 use rear_proto::{
     Code, Refusal,
     local::Placement,
-    pod::{PodAction, PodAnswer, PodCall, PodCommand, PodRequest, Streams, Upgrade},
+    pod::{PodAction, PodCommand, PodRequest, Streams, Upgrade},
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufRead, AsyncWriteExt as _, BufReader};
 use tokio_util::io::ReaderStream;
 use vfabric::Program;
 
 use self::mark::Mark;
-use super::{jobs, services, suspension};
+use super::{
+    jobs, own_files, services, suspension,
+    target::{Target, first_line, pod_place},
+};
 use crate::{
     State,
     answer::Answer,
@@ -49,45 +51,16 @@ use crate::{
     tables::resolve,
 };
 
-/// The most bytes of a provider's reason.
-const MAX_REASON: u64 = 1024;
 /// The most bytes of a command, which must fit into the first message of a stream.
 const MAX_COMMAND: usize = 8 << 10;
 /// Bytes of an archive that are passed on at once.
 pub(crate) const PIECE: usize = 256 << 10;
-
-/// A container of a running replica.
-struct Target {
-    intent: IntentId,
-    place: PodPlace,
-    workload: String,
-    container: String,
-}
 
 impl Target {
     async fn find(state: &State, id: &str, workload: Option<String>, name: Option<String>) -> Result<Self, Problem> {
         let id = resolve::intent(state, id).await?;
         let found = state.0.agent.read(move |managers, _| target(managers, &id, workload.as_deref(), name)).await?;
         Ok(suspension::explain(state, id, found).await?)
-    }
-
-    /// Carries out a call, and returns the answer unless that is a refusal.
-    async fn call(&self, state: &State, call: PodRequest) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
-        let here = state.0.surroundings.as_ref().ok_or(Code::Unavailable)?;
-        let called = here.tunnels.call_pod_at(self.place, &self.workload, call).await;
-        let (answer, stream) = suspension::explain(state, self.intent, called).await?;
-        let code = match answer.status {
-            101 | 200 => return Ok((answer, stream)),
-            404 => Code::NotFound,
-            501 => Code::UnsupportedVersion,
-            400 => Code::Closed,
-            _ => Code::Unavailable,
-        };
-        Err(Refusal::new(code, first_line(&mut BufReader::new(stream)).await))
-    }
-
-    async fn copy(&self, state: &State, action: PodAction) -> Result<Box<dyn Stream>, Refusal> {
-        Ok(self.call(state, PodCall { action, upgrade: None }.into()).await?.1)
     }
 }
 
@@ -162,20 +135,6 @@ pub(crate) fn placement(
         let mut here = managers.rear.living().map(|allocation| Placement::Local(allocation.id));
         here.find(|on| managers.vfabric.borrower().request_at(*on, &replica.name) == Some(request))
     })
-}
-
-pub(crate) const fn pod_place(on: Placement) -> PodPlace {
-    match on {
-        Placement::Local(allocation) => PodPlace::Here(allocation),
-        Placement::Remote(contract) => PodPlace::There(contract),
-    }
-}
-
-async fn first_line(stream: &mut (impl AsyncBufRead + Unpin)) -> String {
-    let mut line = Vec::new();
-    let _ = stream.take(MAX_REASON).read_until(b'\n', &mut line).await;
-    let line = String::from_utf8_lossy(line.trim_ascii());
-    if line.is_empty() { "the connection to the workload was closed".to_owned() } else { line.into_owned() }
 }
 
 /// Reads the line with which a provider confirms a copy.
@@ -316,11 +275,22 @@ pub(crate) async fn read(
     Path(id): Path<String>,
     UrlQuery(FilesQuery { path, workload, container }): UrlQuery<FilesQuery>,
 ) -> Result<Body, Problem> {
-    let target = Target::find(&state, &id, workload, container).await?;
+    let (access, target) = match Target::find(&state, &id, workload.clone(), container.clone()).await {
+        Ok(running) => (None, running),
+        Err(problem) => {
+            let id = resolve::intent(&state, &id).await?;
+            let stopped = own_files::stopped(&state, id, workload, container, path.clone()).await?;
+            stopped.map(|(access, target)| (Some(access), target)).ok_or(problem)?
+        }
+    };
     let stream = target.copy(&state, PodAction::Read { container: target.container.clone(), path }).await?;
     let mut stream = BufReader::new(stream);
     confirmation(&mut stream).await?;
-    Ok(Body::from_stream(ReaderStream::with_capacity(stream, PIECE)))
+    // The access must last as long as the download.
+    let pieces = ReaderStream::with_capacity(stream, PIECE).inspect(move |_| {
+        let _access = &access;
+    });
+    Ok(Body::from_stream(pieces))
 }
 
 pub(crate) async fn write(
@@ -381,6 +351,12 @@ pub(crate) async fn restart(
              containers. The other services in the same workload will restart too"
         ));
     }
+    let named = place.as_ref().map(|place| place.workload.clone());
+    let losses = move |managers: &Managers, now| consequences::of_restart(managers, now, &intent, named.as_deref());
+    note = note
+        .into_iter()
+        .chain(state.0.agent.read(losses).await?.warnings)
+        .reduce(|one, other| format!("{one}; {other}"));
     let restarted = jobs::control(&state, &id, UserCommand::Restart(place.map(|place| place.workload))).await?;
     Ok(axum::Json(Restarted { id: restarted.id, note }))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use agent::Command;
+use agent::{Command, Managers};
 use daemon_http::{
     body::{Path, UrlQuery},
     problem::Problem,
@@ -99,7 +99,7 @@ pub(crate) async fn events(state: State, Path(id): Path<String>) -> Answer<Vec<s
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ConsequencesQuery {
-    /// `stop` or `start` for all its services, or `delete` without `deleteData`.
+    /// `stop`, `start` or `restart` for all its services, or `delete` without `deleteData`.
     of: Action,
 }
 
@@ -109,6 +109,7 @@ pub(crate) struct ConsequencesQuery {
 enum Action {
     Stop,
     Start,
+    Restart,
     Delete,
 }
 
@@ -118,12 +119,13 @@ pub(crate) async fn consequences(
     UrlQuery(query): UrlQuery<ConsequencesQuery>,
 ) -> Answer<schema::Consequences> {
     let id = resolve::intent(&state, &id).await?;
-    let view = match query.of {
-        Action::Stop => consequences::of_stop,
-        Action::Start => consequences::of_start,
-        Action::Delete => consequences::of_deletion,
+    let view = move |managers: &Managers, now| match query.of {
+        Action::Stop => consequences::of_stop(managers, now, &id),
+        Action::Start => consequences::of_start(managers, now, &id),
+        Action::Restart => consequences::of_restart(managers, now, &id, None),
+        Action::Delete => consequences::of_deletion(managers, now, &id),
     };
-    Ok(axum::Json(state.0.agent.read(move |managers, now| view(managers, now, &id)).await?))
+    Ok(axum::Json(state.0.agent.read(view).await?))
 }
 
 pub(crate) async fn delete(

@@ -1,14 +1,16 @@
 //! Stops, starts and moves a live intent.
 
+use agent::Managers;
 use daemon_http::body::{Json, Path};
 use orchestrator::messages::UserCommand;
 
-use super::jobs;
+use super::{jobs, own_files};
 use crate::{
     State,
     answer::Answer,
     labs::Labs,
     schema::{MoveBody, ServiceNames, Submitted},
+    tables::resolve,
 };
 
 pub(crate) async fn stop(state: State, Path(id): Path<String>, Json(body): Json<ServiceNames>) -> Answer<Submitted> {
@@ -23,6 +25,12 @@ pub(crate) async fn move_to(state: State, Path(id): Path<String>, Json(body): Js
     let mut lab = body.to;
     let labs = Labs::translate(&state, vec![&mut lab]).await?;
     labs.check(std::slice::from_ref(&lab))?;
+    if !body.discard_files {
+        let intent = resolve::intent(&state, &id).await?;
+        let domain = lab.clone();
+        let left = move |managers: &Managers, _| managers.orchestrator.containers_left_by_move(&intent, domain);
+        own_files::check_move(&state, intent, &state.0.agent.read(left).await?).await?;
+    }
     change(&state, &id, UserCommand::Move(lab)).await
 }
 

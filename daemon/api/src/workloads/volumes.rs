@@ -156,7 +156,7 @@ pub(crate) async fn find(state: &State, id: &str) -> Result<VolumeView, Problem>
     found.ok_or_else(|| Problem::not_found("the volume doesn't exist, or has moved: see `tombolo volume list`"))
 }
 
-fn providers(state: &State) -> Result<Providers, Problem> {
+pub(super) fn providers(state: &State) -> Result<Providers, Problem> {
     let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no volumes"))?;
     Ok(Providers { agent: state.0.agent.clone(), tunnels: here.tunnels.clone() })
 }

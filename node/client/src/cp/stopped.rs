@@ -8,12 +8,14 @@ use orchestrator::intent::label;
 
 use crate::{Client, routes, text::Cell as _};
 
-/// Returns the volume that holds `path`, and the path inside it; `None` if the service has no volumes to try.
+/// Returns the volume that holds `path`, and the path inside it; `None` if the service has no volumes to try. `refusal` is why
+/// no container has provided the path.
 pub(super) async fn locate(
     client: &Client,
     application: &str,
     service: Option<&str>,
     path: &Path,
+    refusal: &anyhow::Error,
 ) -> anyhow::Result<Option<(Volume, PathBuf)>> {
     let Ok(intent) = client.read(routes::intent(application)).await else { return Ok(None) };
     let volumes: Vec<Volume> = client.read(routes::volumes()).await?;
@@ -31,11 +33,7 @@ pub(super) async fn locate(
     let Some((volume, mount)) = mounts.iter().filter(holds).max_by_key(|(_, mount)| mount.path.len()) else {
         let may_run = service.is_none() && intent.phase == Phase::Running
             || mounts.iter().all(|mount| mount.0.state == VolumeState::InUse);
-        ensure!(
-            may_run,
-            "while a service isn't running, only its volumes can be copied: start the service, or use a path under \
-             {listed}"
-        );
+        ensure!(may_run, "{refusal:#}. The volumes of a service that isn't running can be copied from {listed}");
         return Ok(None);
     };
     let is_hidden = |other: &VolumeMount| other.service == mount.service && other.path != mount.path;

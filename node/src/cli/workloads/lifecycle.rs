@@ -73,6 +73,9 @@ pub(crate) struct MoveArgs {
     /// The domain to move the workload to: a partner's name, or that of your own domain
     #[arg(long, value_name = "DOMAIN")]
     to: String,
+    /// Move even if containers have written files outside volumes, which are then lost
+    #[arg(long)]
+    discard_files: bool,
     /// How long to wait; after that, the move continues in the background
     #[arg(long, default_value = "24h", value_name = "SPAN")]
     timeout: Span,
@@ -121,12 +124,9 @@ pub(crate) async fn move_to(global: &Global, args: MoveArgs) -> anyhow::Result<(
     if let Some(period) = destinations.find_map(|machine| machine.keep_data.as_ref()) {
         terminal::eprint_line(&format!("note: {}", retention_notice(&args.to, period).cell()));
     }
-    let Submitted { id } =
-        read(&client.now().post(routes::move_intent(&args.id), &MoveBody { to: args.to.clone() }).await?)?;
+    let body = MoveBody { to: args.to.clone(), discard_files: args.discard_files };
+    let Submitted { id } = read(&client.now().post(routes::move_intent(&args.id), &body).await?)?;
     let destination = domain_of_lab(client.now(), &args.to).await?;
-    terminal::eprint_line(
-        "note: the new provider recreates the containers from their images, so files outside volumes are not moved",
-    );
     volume_copies::follow(&mut client, id, Some(args.timeout)).await?;
     let Intent { name, move_failure, domains, .. } = client.read(routes::intent(id)).await?;
     if let Some(failure) = move_failure {

@@ -79,6 +79,9 @@ pub(crate) struct SubmitArgs {
     /// empty volumes
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
+    /// Let a changed `where` move containers that have written files outside volumes, which are then lost
+    #[arg(long, conflicts_with = "contract")]
+    discard_files: bool,
     /// Fill the volumes from this backup before any service starts; see `tombolo volume backups`
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["contract", "replace", "delete_data"])]
     from_backup: Option<u64>,
@@ -125,6 +128,7 @@ impl SubmitArgs {
             logins: self.logins.parsed(),
             replaces: self.replace,
             deletes_data: self.delete_data,
+            discards_files: self.discard_files,
             backup: self.from_backup,
             user: self.user,
             contract: self.contract.clone(),

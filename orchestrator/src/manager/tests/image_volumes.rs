@@ -2,7 +2,10 @@
 
 use kernel::Quantity;
 use manager_messages::Keep;
-use rear_proto::data::VolumeState;
+use rear_proto::{
+    data::VolumeState,
+    workload::{Cause, Reason, Restart},
+};
 
 use super::{data::*, *};
 use crate::intent::DataRules;
@@ -99,7 +102,7 @@ fn replica_that_waits_for_a_dependency_keeps_its_containers_through_another_chan
 #[test]
 fn replica_that_has_finished_under_an_earlier_name_does_not_run_again() {
     let mut intent = open_service();
-    intent.workloads[0].workload.restart = rear_proto::workload::Restart::OnFailure;
+    intent.workloads[0].workload.restart = Restart::OnFailure;
     let mut harness = running(intent);
     scale(&mut harness, 2);
     place(&mut harness, 2, 6);
@@ -357,4 +360,52 @@ fn a_stopped_replica_does_not_start_without_its_volume_after_a_change() {
         );
         assert_eq!(keeps(&sell(&mut harness, 3, 5)), [DELETED]);
     }
+}
+
+/// Returns a container that has crashed, and whose contract has ended.
+fn exited(rules: DataRules) -> Harness {
+    let mut intent = service();
+    (intent.workloads[0].workload.restart, intent.workloads[0].workload.data) = (Restart::OnInterruption, rules);
+    let mut harness = running(intent);
+    let data = Some(manager_messages::DataTerms { kept_for: WEEK, is_there: true, becomes_overdue: true });
+    send(&mut harness, ToOrchestrator::Terms { request: RequestId(1), data, longest_grace: LONG });
+    let crash = Status::Failed { reason: Reason::new(Cause::NotStarted, "it crashed") };
+    assert_eq!(keeps(&finish(&mut harness, 1, crash)), [Keep::Wanted]);
+    release(&mut harness, 1);
+    harness
+}
+
+#[test]
+fn an_exited_container_starts_again_with_its_files_and_loses_them_with_its_deletion() {
+    let mut harness = exited(DataRules::DOCKER);
+    harness.restart();
+    assert_eq!(harness.manager.containers_of(&ID).len(), 1);
+    assert_eq!(asked(&control(&mut harness, UserCommand::Start(Vec::new()))).map(|(_, provider)| provider), Some(5));
+
+    let mut harness = exited(DataRules::DOCKER);
+    harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false });
+    assert_eq!(keeps(&sell(&mut harness, 2, 5)), [Keep::Data]);
+}
+
+#[test]
+fn only_a_compose_service_that_is_submitted_again_gets_the_files_of_its_exited_container() {
+    for (rules, provider) in [(DataRules::COMPOSE, Some(5)), (DataRules::DOCKER, None)] {
+        let mut harness = exited(rules);
+        let intent = harness.manager.definition(&ID).unwrap().clone();
+        let out = harness.handle(Input::Submit { ticket: Ticket(2), id: IntentId([7; 16]), intent, contract: None });
+        assert_eq!(asked(&out).map(|(_, provider)| provider), provider);
+        assert_eq!(harness.view().kept, []);
+    }
+}
+
+#[test]
+fn only_a_new_place_for_an_unchanged_container_leaves_its_files_behind() {
+    let harness = running(service());
+    let left = |next: &Intent| harness.manager.containers_left_by(&ID, next).len();
+    assert_eq!(left(&service()), 0);
+    assert_eq!(harness.manager.containers_left_by_move(&ID, "elsewhere".into()).len(), 1);
+    let mut replaced = database();
+    replaced.workloads[0].workload.data = DataRules::COMPOSE;
+    replaced.place.domains = vec!["elsewhere".into()];
+    assert_eq!(left(&replaced), 0);
 }

@@ -55,6 +55,19 @@ fn an_application_that_was_deleted_while_stopped_can_be_restored() {
 }
 
 #[test]
+fn a_deleted_application_is_not_restored_beside_a_namesake() {
+    let mut harness = stopped(shop());
+    harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false });
+    let namesake = IntentId([7; 16]);
+    harness.handle(Input::Submit { ticket: Ticket(2), id: namesake, intent: shop(), contract: None });
+    let refusal = requests_in(&harness.handle(Input::Restore { ticket: Ticket(2), id: ID })).remove(0);
+    assert!(refusal.contains(&format!("tombolo delete {namesake}")), "{refusal}");
+
+    harness.handle(Input::Delete { ticket: Ticket(2), id: namesake, deletes_data: false });
+    assert!(asked(&harness.handle(Input::Restore { ticket: Ticket(2), id: ID })).is_some());
+}
+
+#[test]
 fn a_stop_is_refused_if_the_start_would_fail() {
     let refusal = |mut harness: Harness| requests_in(&control(&mut harness, UserCommand::Stop(Vec::new()))).remove(0);
     let mut once = database();

@@ -30,6 +30,9 @@ impl ReplicaSet {
             if has_containers && !replica.keeps_containers() {
                 forecast.losing_files.push(workload.clone());
             }
+            if has_containers && (data.cluster.is_some() || !replica.policy.data.keeps_files()) {
+                forecast.losing_files_at_restart.push(workload.clone());
+            }
 
             let until = if keeps_nothing { now } else { data.promised_until().unwrap_or(now + data.kept_for) };
             let kept = KeptData { workload, node: data.node, until, becomes_overdue: false };

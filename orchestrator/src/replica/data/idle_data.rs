@@ -95,7 +95,8 @@ impl ReplicaSet {
         self.stop_for_good(cx, index, Stop::Pause);
     }
 
-    /// Hands idle volumes over to `heir`, a new intent whose replicas would use them.
+    /// Hands idle volumes over to `heir`, a new intent whose replicas would use them. Exited containers are replaced,
+    /// except those of compose services, which `docker compose up` would start again.
     pub(crate) fn bequeath(&mut self, cx: &mut Context<'_>, heir: &mut Self) {
         for index in 0..heir.replicas.len() {
             let replica = &heir.replicas[index];
@@ -107,15 +108,25 @@ impl ReplicaSet {
             let latest = self.custody.idle().iter().rposition(|idle| {
                 // A schedule outlasts the time for which its volumes were promised. A later run starts without them.
                 let has_expired = heir.intent.run.is_some() && idle.is_late && !idle.becomes_overdue();
-                idle.suits(replica) && !has_expired
+                let is_replaced = idle.is_of_containers() && !replica.policy.data.resumes;
+                idle.suits(replica) && !has_expired && !is_replaced
             });
             let Some(at) = latest else { continue };
 
             let place = self.custody.idle()[at].data.place;
             heir.inventory.put(place, self.inventory.at(place).clone());
             heir.custody.add(self.custody.take_idle(cx, at));
-            heir.custody.claim(cx, DataKind::Volumes, index, &mut heir.replicas, &mut heir.releases);
+            for kind in [DataKind::Volumes, DataKind::Files] {
+                heir.custody.claim(cx, kind, index, &mut heir.replicas, &mut heir.releases);
+            }
             heir.replicas[index].renews_images = true;
+        }
+
+        // A job's results look the same, but stay until the job is deleted.
+        if self.intent.job().is_none() {
+            let keep = self.keep(usize::MAX, Stop::Removal);
+            self.custody.lower(keep, IdleData::is_of_containers);
+            cx.mark_changed();
         }
     }
 

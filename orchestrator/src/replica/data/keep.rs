@@ -60,7 +60,10 @@ impl ReplicaSet {
                     || replica.needed_data().is_some()
                     || (stop == Stop::Loss && self.custody.idle().iter().any(|idle| idle.awaits(replica)))
             }
-            TargetState::Live | TargetState::Failed => replica.own_data().is_some(),
+            // As with Docker, an exited container stays. No command starts a run of a schedule again.
+            TargetState::Live | TargetState::Failed => {
+                replica.own_data().is_some() || (replica.has_container_files() && self.intent.run.is_none())
+            }
         };
         if may_return { Keep::Wanted } else { Keep::Data }
     }

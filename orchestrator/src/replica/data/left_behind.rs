@@ -40,7 +40,12 @@ impl Replica {
 
     /// Returns whether the replica has containers whose files would survive a restart. In a cluster, the files don't.
     pub(crate) fn has_lasting_containers(&self) -> bool {
-        self.exit.is_none() && self.container_files().is_some_and(|data| data.cluster.is_none())
+        self.exit.is_none() && self.has_container_files()
+    }
+
+    /// Returns the same, even if the containers have just exited.
+    pub(super) fn has_container_files(&self) -> bool {
+        self.container_files().is_some_and(|data| data.cluster.is_none())
     }
 
     /// Returns the data that stays at the provider when the replica leaves.

@@ -32,6 +32,16 @@ impl ReplicaSet {
         self.places(|data| data.has_writable_files)
     }
 
+    /// Returns the places with the latest containers of replicas whose files outlast a stop, running or not.
+    pub(crate) fn places_with_containers(&self) -> Vec<Holding<'_>> {
+        let mut places = self.places(|data| data.cluster.is_none() && !data.is_gone);
+        places.retain(|holding| {
+            let keeps_files = self.user_of(holding).is_some_and(|component| component.workload.data.keeps_files());
+            keeps_files && holding.data.cluster.is_none()
+        });
+        places
+    }
+
     /// Returns the places whose data `is_meant` selects, and those in which a replica may have created declared
     /// volumes.
     fn places(&self, is_meant: fn(&ReplicaData) -> bool) -> Vec<Holding<'_>> {
@@ -88,6 +98,13 @@ impl ReplicaSet {
         holdings
             .find(|holding| place == holding.data.place.into())
             .ok_or_else(|| Refusal::new(Code::NotFound, format!("'{}' no longer has this volume", self.intent.name)))
+    }
+
+    /// Like [`Self::holding`], but also finds a place that only has containers.
+    pub(crate) fn visitable(&self, place: PlaceId) -> Result<Holding<'_>, Refusal> {
+        self.holding(place).or_else(|refusal| {
+            self.places_with_containers().into_iter().find(|holding| place == holding.data.place.into()).ok_or(refusal)
+        })
     }
 
     /// Returns the workload that mounts the volumes of a place when it runs.

@@ -285,6 +285,9 @@ impl Placer {
         }
 
         set.custody.claim(cx, DataKind::Volumes, index, &mut set.replicas, &mut set.releases);
+        if !set[index].is_slot() {
+            set.custody.claim(cx, DataKind::Files, index, &mut set.replicas, &mut set.releases);
+        }
         self.start_attempt(cx, set, index);
         cx.mark_changed();
     }

@@ -17,7 +17,7 @@ use crate::{
     answer::Answer,
     schema::{NodePoint, ReplicaUsage, Usage},
     tables::resolve,
-    workloads::inside::pod_place,
+    workloads::target::pod_place,
 };
 
 /// Time for the answers about one intent: people wait for them.

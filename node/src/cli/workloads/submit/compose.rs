@@ -13,7 +13,7 @@ use clap::Args;
 use client::{
     packing::{
         decisions::{Undecided, with_decisions},
-        listing::{File, Walk},
+        listing::File,
         mount::LocalMount,
         secrets,
     },
@@ -168,6 +168,13 @@ pub(super) fn note_sent(Sent { files, variables, large_mounts, .. }: &Sent) {
     }
 }
 
+impl Local<'_> {
+    fn mount(&self, path: &Path, permitted: &Permitted) -> Result<LocalMount, String> {
+        let shown = path.display().to_string();
+        fetch::list(path, shown, permitted, &mut self.0.borrow_mut()).map_err(|error| format!("{error:#}"))
+    }
+}
+
 impl Machine for Local<'_> {
     fn variable(&self, name: &str) -> Option<String> {
         std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
@@ -202,10 +209,7 @@ impl Machine for Local<'_> {
     }
 
     fn mounted(&self, folder: &Path, permitted: &Permitted) -> Result<Vec<(PathBuf, Member)>, String> {
-        let mut undecided = self.0.borrow_mut();
-        let walk = Walk::for_container(permitted.clone(), &mut undecided);
-        let mount =
-            LocalMount::list(folder, folder.display().to_string(), walk).map_err(|error| format!("{error:#}"))?;
+        let mount = self.mount(folder, permitted)?;
         let member = |file: File| {
             let member = if file.is_folder {
                 Member::EmptyFolder
@@ -226,6 +230,11 @@ impl Machine for Local<'_> {
         files.reverse();
         files.dedup_by(|outer, inner| inner.name.starts_with(&outer.name));
         Ok(files.into_iter().rev().map(member).collect())
+    }
+
+    fn access_list(&self, path: &Path, permitted: &Permitted) -> Result<Option<(&'static str, Vec<u8>)>, String> {
+        let list = self.mount(path, permitted)?.access_list().map_err(|error| format!("{error:#}"))?;
+        Ok(list.encode().map(|bytes| (fetch::ACCESS_LIST, bytes)))
     }
 
     fn has_come_home(&self, path: &Path) -> bool {
