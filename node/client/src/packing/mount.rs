@@ -56,7 +56,12 @@ impl LocalMount {
 
     /// Returns the owners and permissions of its files, which a writable copy keeps.
     pub fn access_list(&self) -> anyhow::Result<AccessList> {
-        let access = |file: &File| Access { owner: file.owner, mode: file.mode & 0o777 };
+        self.access_list_with(|_, local| local)
+    }
+
+    /// Returns the same, with what `adjust` makes of each entry's owner and permissions.
+    pub(crate) fn access_list_with(&self, adjust: impl Fn(&File, Access) -> Access) -> anyhow::Result<AccessList> {
+        let access = |file: &File| adjust(file, Access { owner: file.owner, mode: file.mode & 0o777 });
         let metadata = self.path.metadata().with_context(|| format!("cannot read {}", self.shown))?;
         let top = access(&File::new(self.path.clone(), PathBuf::new(), &metadata));
         let mut list =

@@ -13,6 +13,7 @@
 mod changes;
 mod home;
 mod originals;
+mod owners;
 mod sending;
 mod state;
 
@@ -188,11 +189,15 @@ async fn bring(
     };
     let mut delivery = Delivery::new(intent.name.clone(), intent.id, History::of_mounts(intent.id));
     let reporter = Arc::clone(&client.reporter);
+    let mount_path = path.to_owned();
     let apply = move || {
         let notes = home.apply(open, &mut known, &mut delivery);
         let all = notes.iter().flatten().cloned().chain(delivery.report.notes());
         all.for_each(|note| reporter.report(Event::Note(&note.cell())));
         notes?;
+        if !home.is_file && !home.is_outdated {
+            std::mem::take(&mut known.owners).store(&mount_path)?;
+        }
         anyhow::Ok(file.write_json(&known)?)
     };
     spawn_blocking(apply).await??;

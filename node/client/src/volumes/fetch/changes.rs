@@ -19,10 +19,13 @@ use anyhow::Context as _;
 use archive::{Details, Entry, Kind};
 use compose::SINGLE_FILE;
 use kernel::Digest;
-use pod_files::merge::{FOLDER, Fetched, RECORD, Record, digest_of_record, digest_of_symlink, is_reserved};
+use pod_files::{
+    Owner,
+    merge::{Access, FOLDER, Fetched, RECORD, Record, digest_of_record, digest_of_symlink, is_reserved},
+};
 use serde::{Deserialize, Serialize};
 
-use super::home::Home;
+use super::{home::Home, owners::Owners};
 use crate::{
     delivery::{Delivery, cannot_write, history::Batch, list, versions},
     text::count,
@@ -45,6 +48,9 @@ pub(super) struct Known {
     /// The versions of the user's files that a container has changed, but that stay because her tools trust them.
     #[serde(default)]
     pub(super) superseded: BTreeMap<String, Digest>,
+    /// They outlast the volume, and so are stored apart.
+    #[serde(skip)]
+    pub(super) owners: Owners,
 }
 
 /// The contents of a volume.
@@ -58,12 +64,19 @@ struct Contents {
     /// The further names of files with hard links.
     aliases: BTreeMap<PathBuf, Vec<PathBuf>>,
     sent: Record,
+    owners: Owners,
 }
 
 impl Contents {
     fn read(input: impl Read) -> anyhow::Result<Self> {
         let mut contents = Self::default();
         archive::read(input, |Entry { path, kind, mode, modified, details, content, .. }| {
+            if let (Ok(user), Ok(group), Some(mode)) = (details.user.try_into(), details.group.try_into(), mode)
+                && matches!(kind, Kind::File | Kind::Folder)
+                && !is_reserved(&path)
+            {
+                contents.owners.add(&path, Access { owner: Owner(user, group), mode }, kind == Kind::Folder);
+            }
             let digest = match kind {
                 Kind::File if path == Path::new(RECORD) => {
                     contents.sent = serde_json::from_reader(io::BufReader::new(content)).unwrap_or_default();
@@ -188,6 +201,7 @@ impl Home {
         }
 
         self.remember(&volume, &sent, is_apart, known);
+        known.owners = volume.owners;
         Ok(notes)
     }
 

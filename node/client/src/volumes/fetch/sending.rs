@@ -7,7 +7,7 @@ use std::{
 };
 
 use compose::Permitted;
-use daemon_schema::VolumeState;
+use daemon_schema::{LocalMount as Mounted, Volume, VolumeState};
 use durable::SmallFile;
 use layout::{Place, name_in_mount};
 use pod_files::merge::{ACCESS_LIST, FETCHED, Fetched};
@@ -17,6 +17,7 @@ use super::{
     changes::Known,
     home::Home,
     originals,
+    owners::Owners,
     state::{Paths, folder_of, has_come_home, known_file, sent_file, state_folder},
 };
 use crate::{
@@ -77,11 +78,20 @@ pub async fn add_lists(
     local: &mut LocalMount,
 ) -> anyhow::Result<Vec<NamedTempFile>> {
     let Some((name, _)) = paths.iter().find(|(_, path)| **path == local.path) else { return Ok(Vec::new()) };
-    let fetched = fetched(client, application, name, &local.path).await?.map(|fetched| as_base(fetched, local));
+    let volumes = volumes_of(client, application, name, &local.path).await?;
+    let owners = Owners::for_volume(&local.path, volumes.is_empty())?;
+    // All replicas get the same files, but each has its own history.
+    let known: Option<Known> = match &volumes[..] {
+        [(volume, mount)] => known_file(&local.path, volume, mount)?.read_json()?,
+        _ => None,
+    };
+    let fetched = known.map(|known| as_base(known.fetched, local));
     let fetched = fetched.filter(|fetched| !fetched.changes.is_empty()).map(|fetched| serde_json::to_vec(&fetched));
 
+    let access =
+        local.access_list_with(|file, own| owners.access(&file.name.to_string_lossy(), own, file.is_folder))?;
     let mut lists = Vec::new();
-    for (name, bytes) in [(ACCESS_LIST, local.access_list()?.encode()), (FETCHED, fetched.transpose()?)] {
+    for (name, bytes) in [(ACCESS_LIST, access.encode()), (FETCHED, fetched.transpose()?)] {
         let (Err(index), Some(bytes)) = (find(local, name), bytes) else { continue };
         let list = NamedTempFile::new_in(state_folder()?)?;
         fs::write(&list, bytes)?;
@@ -94,20 +104,22 @@ pub async fn add_lists(
     Ok(lists)
 }
 
-/// Returns what has been fetched from the volume that the mount with this `name` has now.
-async fn fetched(client: &Client, application: &str, name: &str, path: &Path) -> anyhow::Result<Option<Fetched>> {
-    if !has_come_home(path) {
-        return Ok(None);
-    }
+/// Returns the volumes that the mount with this `name` has now; none if nothing has ever been fetched to it.
+async fn volumes_of(
+    client: &Client,
+    application: &str,
+    name: &str,
+    path: &Path,
+) -> anyhow::Result<Vec<(Volume, Mounted)>> {
     let mut volumes = Vec::new();
-    for intent in intents::named(client, application).await? {
-        volumes.extend(mounted(client, intent.id).await?);
+    if has_come_home(path) {
+        for intent in intents::named(client, application).await? {
+            volumes.extend(mounted(client, intent.id).await?);
+        }
     }
     volumes.retain(|(volume, mount)| mount.path == name && volume.state != VolumeState::Kept);
     volumes.retain(|(volume, _)| !volume.mounts.is_empty());
-    // All replicas get the same files, but each has its own history.
-    let [(volume, mount)] = &volumes[..] else { return Ok(None) };
-    Ok(known_file(path, volume, mount)?.read_json()?.map(|known: Known| known.fetched))
+    Ok(volumes)
 }
 
 /// Keeps the versions from which the files that are about to be sent descend, or that the user has deleted.
