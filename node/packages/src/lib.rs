@@ -45,6 +45,7 @@ mod used;
 mod uv;
 mod venv;
 mod versions;
+mod wheelhouse;
 
 pub use cache::{PROFILE, Record};
 pub use error::Error;

@@ -23,7 +23,9 @@ impl Plan {
     /// Its paths are relative to `folder`.
     pub(crate) fn parse(text: &str, folder: &Path) -> Result<Self, Error> {
         let lock: Value = toml::from_str(text).map_err(|error| Error::invalid("the answer of uv", error))?;
-        let mut plan = Self::default();
+        // The comments name the packages that are needed, but were to be left out of the answer.
+        let description = text.lines().filter(|line| line.starts_with('#')).collect();
+        let mut plan = Self { description, ..Self::default() };
         for package in items(&lock, "packages") {
             let name = text_of(package, "name").unwrap_or_default().to_owned();
             if let Some(directory) = package.get("directory") {

@@ -5,7 +5,6 @@ use std::{
     env, fs,
     path::{Path, PathBuf},
     process::Command,
-    thread,
 };
 
 use tempfile::TempDir;
@@ -23,6 +22,7 @@ use crate::{
     tool::{Installed, Tool},
     used::UsedFiles,
     venv, versions,
+    wheelhouse::{self, LocalWheel},
 };
 
 /// The file with the versions for a repeated job.
@@ -76,21 +76,21 @@ impl<'a> Uv<'a> {
         }
 
         if self.source.format == Format::UvLock {
-            return self.read_plan(self.resolve(freshness)?);
+            let wheels = wheelhouse::in_lock(&project::read(&self.source.file)?, folder);
+            return self.read_plan(self.resolve(freshness)?, wheels);
         }
         self.choose_pins(freshness)?;
+        let mut list = self.resolve(freshness)?;
+        list.args(self.pins_option()).args(["--no-annotate", "--emit-index-annotation"]);
+        let list =
+            self.source.tool.read(list.args(["--emit-index-url", "--emit-find-links", "--emit-build-options"]))?;
+
         let mut command = self.resolve(freshness)?;
         command.args(self.pins_option());
+        let mut plan = self.read_plan(command, wheelhouse::in_requirements(&list))?;
         // Offline, uv skips an index that it has never seen, so a new one must count even if it supplies no package.
-        let mut indexes = self.resolve(freshness)?;
-        indexes.args(["--no-deps", "--emit-index-url", "--emit-find-links", "--emit-build-options"]);
-        thread::scope(|scope| {
-            let indexes = scope.spawn(|| self.source.tool.read(&mut indexes));
-            let mut plan = self.read_plan(command)?;
-            let indexes = indexes.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
-            plan.description.extend(indexes.lines().filter(|line| line.starts_with("--")));
-            Ok(plan)
-        })
+        plan.description.extend(list.lines().filter(|line| line.starts_with("--")));
+        Ok(plan)
     }
 
     /// Pins each package to its recorded version where that fits the source, and otherwise to the one that uv chooses.
@@ -116,8 +116,9 @@ impl<'a> Uv<'a> {
         Some(format!("--constraint={url}"))
     }
 
-    fn read_plan(&self, mut command: Command) -> Result<Plan, Error> {
+    fn read_plan(&self, mut command: Command, wheels: Vec<LocalWheel>) -> Result<Plan, Error> {
         let folder = self.source.folder();
+        command.args(wheels.iter().map(|wheel| format!("--no-emit-package={}", wheel.name)));
         let mut plan = Plan::parse(&self.source.tool.read(command.args(["--format", "pylock.toml"]))?, folder)?;
         if !plan.projects.is_empty() {
             // uv may have cached the dependencies of a folder whose build reads them from another file.
@@ -125,6 +126,10 @@ impl<'a> Uv<'a> {
             let option = if self.source.format == Format::UvLock { "refresh" } else { "upgrade" };
             command.args(plan.projects.iter().map(|project| format!("--{option}-package={}", project.name)));
             plan = Plan::parse(&self.source.tool.read(&mut command)?, folder)?;
+        }
+        for LocalWheel { name, description } in wheels {
+            plan.description += &description;
+            plan.local_files.push(name);
         }
         Ok(plan)
     }

@@ -1,4 +1,4 @@
-//! The whole time of jobs with new input, mounted folders and packages, beside copying the same files with rsync.
+//! The whole time of jobs with new input and mounted folders, beside copying the same files with rsync.
 
 use std::{
     fs::{self, File},
@@ -9,11 +9,9 @@ use std::{
 };
 
 use anyhow::Context as _;
-use tokio::process::Command;
 use tombolo::sandbox::Node;
 
 use crate::{
-    docker::output,
     jobs::{INPUT, NOTHING, READ, ROUNDS, empty_folder, job, medians, tasks, with_image, write_random},
     pair::Pair,
     rsync::Rsync,
@@ -75,38 +73,6 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             2.0,
         ));
         Ok(rows)
-    })
-    .await
-}
-
-/// Compares a job whose provider has its packages already with an empty job.
-pub(crate) async fn measure_packages(program: &Path) -> anyhow::Result<Vec<Row>> {
-    if output(Command::new("uv").arg("--version")).await.is_err() {
-        eprintln!("left out: this part needs uv, and a package index");
-        return Ok(Vec::new());
-    }
-    with_image(program, async |pair| {
-        let folder = empty_folder(pair)?;
-        fs::write(folder.join("requirements.txt"), "numpy\npandas\nscikit-learn\n")?;
-        let options = ["--rm", "--packages=requirements.txt"];
-        job(pair, &folder, &options, NOTHING).await?;
-
-        let before = sent_to_providers(&pair.borrower).await?;
-        let [next, empty] = medians(async || {
-            Ok([job(pair, &folder, &options, NOTHING).await?, job(pair, &folder, &["--rm"], NOTHING).await?])
-        })
-        .await?;
-        let longer = next.as_secs_f64() - empty.as_secs_f64();
-        let sent = (sent_to_providers(&pair.borrower).await? - before) / 1e6;
-        Ok(vec![
-            Row::new(
-                "the next job with the same packages takes longer than an empty job by",
-                longer,
-                "s",
-                Aim::AtMost(1.0),
-            ),
-            Row::new("sent for that job", sent, "MB", Aim::AtMost(0.1)),
-        ])
     })
     .await
 }
@@ -200,7 +166,7 @@ async fn changed_large_file(pair: &Pair, rsync: &Rsync) -> anyhow::Result<[Durat
     after_changes(pair, rsync, &folder, change).await
 }
 
-async fn sent_to_providers(node: &Node) -> anyhow::Result<f64> {
+pub(crate) async fn sent_to_providers(node: &Node) -> anyhow::Result<f64> {
     let metrics = node.client().context("the node has stopped")?.text("/metrics").await?;
     let name = "tombolo_router_bytes_total{direction=\"to_provider\"} ";
     Ok(metrics.lines().find_map(|line| line.strip_prefix(name)).context("the node counts no bytes")?.parse()?)

@@ -45,6 +45,7 @@ mod market;
 mod members;
 mod messages;
 mod nomad;
+mod packages;
 mod pair;
 mod rsync;
 mod services;
@@ -89,7 +90,7 @@ enum Part {
     Tasks,
     Folders,
     Volumes,
-    /// A job whose provider has its packages.
+    /// Jobs with PyTorch, which takes about 35 GB of disk.
     Packages,
     /// A job for four providers over a slow link.
     Uplink,
@@ -161,7 +162,7 @@ async fn main() -> anyhow::Result<()> {
             Part::Tasks => tasks::measure(&program).await?,
             Part::Volumes => volumes::measure(&program).await?,
             Part::Folders => folders::measure(&program).await?,
-            Part::Packages => folders::measure_packages(&program).await?,
+            Part::Packages => packages::measure(&program).await?,
             Part::Uplink => uplink::measure(&program).await?,
             Part::LargeFolders => folders::measure_growth(&program).await?,
             Part::Image => image::measure(&program).await?,
