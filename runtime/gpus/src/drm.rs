@@ -5,7 +5,7 @@ use std::{fs, path::Path, str::FromStr};
 use kernel::Quantity;
 use rear_proto::gpu::{Description, Device, Fault, GpuUsage, Vendor};
 
-use crate::cdi::NamedGpu;
+use crate::{Process, cdi::NamedGpu};
 
 /// Graphics in AMD's processors have at most this much memory of their own, by default.
 const INTEGRATED_MEMORY: u64 = 2 << 30;
@@ -19,6 +19,7 @@ pub(crate) struct Card {
     pub(crate) vendor: Vendor,
     /// Whether it is a part of the processor, which few owners want to offer.
     pub(crate) is_integrated: bool,
+    shares_memory: bool,
     description: Description,
     usage: GpuUsage,
 }
@@ -40,7 +41,14 @@ fn card(number: u32, folder: &Path) -> Option<Card> {
         "0x8086" => Vendor::Intel,
         _ => return None,
     };
-    let memory: Option<u64> = value(&folder.join("mem_info_vram_total"));
+    let bytes = |name: &str| value::<u64>(&folder.join(format!("mem_info_{name}")));
+    let own_memory = bytes("vram_total");
+    // Only cards with memory chips of their own report on those. The others compute in the machine's memory, unless the
+    // firmware has reserved more for them.
+    let has_chips = ["mem_info_vram_vendor", "mem_busy_percent"].iter().any(|file| folder.join(file).exists());
+    let shares_memory = !has_chips && bytes("gtt_total") > own_memory;
+    let with_shared = |own: Option<u64>, name| Some(own? + bytes(name).filter(|_| shares_memory).unwrap_or(0));
+    let memory = with_shared(own_memory, "gtt_total");
     // Most cards state no name. Their PCI id still tells models apart.
     let model = text("product_name").and_then(|name| crate::model(&name));
     let model = model.or_else(|| crate::model(&format!("{} GPU {}", vendor.title(), text("device")?)));
@@ -49,7 +57,8 @@ fn card(number: u32, folder: &Path) -> Option<Card> {
     Some(Card {
         number,
         vendor,
-        is_integrated: memory.is_some_and(|bytes| bytes <= INTEGRATED_MEMORY)
+        shares_memory,
+        is_integrated: own_memory.is_some_and(|bytes| bytes <= INTEGRATED_MEMORY)
             || text("uevent").is_some_and(|lines| lines.lines().any(|line| line == INTEGRATED_SLOT)),
         description: Description {
             model,
@@ -59,7 +68,7 @@ fn card(number: u32, folder: &Path) -> Option<Card> {
         },
         usage: GpuUsage {
             busy_percent: value(&folder.join("gpu_busy_percent")),
-            memory_used: value(&folder.join("mem_info_vram_used")),
+            memory_used: with_shared(bytes("vram_used"), "gtt_used"),
             celsius: millidegrees.and_then(|millidegrees| u16::try_from(millidegrees / 1000).ok()),
         },
     })
@@ -67,6 +76,25 @@ fn card(number: u32, folder: &Path) -> Option<Card> {
 
 fn value<T: FromStr>(path: &Path) -> Option<T> {
     fs::read_to_string(path).ok()?.trim().parse().ok()
+}
+
+/// Lists the processes that ROCm runs on the GPU in AMD's processor, if that is among the `devices`.
+///
+/// The driver lists each process with a figure for each card, under numbers that no other file has. So this only works for a
+/// machine without further cards of AMD.
+pub(crate) fn processes(root: &Path, devices: &[Device]) -> Vec<Process> {
+    let is_amd = |device: &&Device| device.description.vendor == Some(Vendor::Amd);
+    let Some(device) = devices.iter().filter(is_amd).find(|device| device.shares_memory) else { return Vec::new() };
+    if cards(root).iter().filter(|card| card.vendor == Vendor::Amd).count() != 1 {
+        return Vec::new();
+    }
+    let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
+    let process = |entry: fs::DirEntry| {
+        let figures = entries(&entry.path()).filter(|file| file.file_name().as_encoded_bytes().starts_with(b"vram_"));
+        let memory = figures.filter_map(|file| value::<u64>(&file.path())).sum();
+        Some(Process { device: device.name.clone(), id: entry.file_name().to_str()?.parse().ok()?, memory })
+    };
+    entries(&root.join("sys/class/kfd/kfd/proc")).filter_map(process).collect()
 }
 
 /// Describes a GPU of a CDI file.
@@ -78,6 +106,7 @@ pub(crate) fn device(named: &NamedGpu, cards: &[Card]) -> Device {
         name: named.full_name(),
         aliases: named.aliases.clone(),
         description: card.map_or_else(unknown, |card| card.description.clone()),
+        shares_memory: card.is_some_and(|card| card.shares_memory),
         usage: card.map(|card| card.usage).unwrap_or_default(),
         fault: card.is_none().then_some(Fault::Gone),
         ..Device::default()

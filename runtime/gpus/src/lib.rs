@@ -61,16 +61,21 @@ impl Sources {
         Self { cdi, root: "/".into(), nvidia_smi: "nvidia-smi".into() }
     }
 
-    /// Lists the compute processes on these devices. Only NVIDIA's whole cards report any.
+    /// Lists the compute processes on these devices. Of NVIDIA's, only whole cards report any.
     pub async fn processes(&self, devices: &[Device]) -> Vec<Process> {
-        if devices.iter().all(|device| device.description.vendor != Some(Vendor::Nvidia)) {
-            return Vec::new();
+        let mut processes = drm::processes(&self.root, devices);
+        if devices.iter().any(|device| device.description.vendor == Some(Vendor::Nvidia)) {
+            let found = smi::processes(&self.nvidia_smi).await.unwrap_or_default();
+            let on_device = |(names, id, memory): ([String; 3], _, _)| {
+                Some(Process {
+                    device: devices.iter().find(|device| device.is_among(&names))?.name.clone(),
+                    id,
+                    memory,
+                })
+            };
+            processes.extend(found.into_iter().filter_map(on_device));
         }
-        let found = smi::processes(&self.nvidia_smi).await.unwrap_or_default();
-        let on_device = |(names, id, memory): ([String; 3], _, _)| {
-            Some(Process { device: devices.iter().find(|device| device.is_among(&names))?.name.clone(), id, memory })
-        };
-        found.into_iter().filter_map(on_device).collect()
+        processes
     }
 
     /// Returns NVIDIA's cards and slices without CDI files, named by their UUIDs. `visible` limits them as `CUDA_VISIBLE_DEVICES`
@@ -91,9 +96,9 @@ impl Sources {
                     devices.push(nvidia::slice_device(uuid.clone(), &card, Some(slice)));
                 }
             }
-            let smi::Card { uuid, description, is_sliced, usage, fault, .. } = card;
+            let smi::Card { uuid, description, is_sliced, shares_memory, usage, fault, .. } = card;
             if is_card_visible && !is_sliced {
-                devices.push(Device { name: uuid, description, usage, fault, ..Device::default() });
+                devices.push(Device { name: uuid, description, shares_memory, usage, fault, ..Device::default() });
             }
         }
         devices

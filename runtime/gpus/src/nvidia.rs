@@ -96,11 +96,12 @@ impl Cards {
             true => Some(&gpu.name),
             false => by_file().map(|(_, card)| card).or_else(by_index).map(|card| &card.uuid),
         };
-        let Card { description, is_sliced, usage, fault, .. } = self.card(uuid);
+        let Card { description, is_sliced, shares_memory, usage, fault, .. } = self.card(uuid);
         (!is_sliced).then(|| Device {
             name: gpu.full_name(),
             aliases: gpu.aliases.clone(),
             description,
+            shares_memory,
             usage,
             fault,
             ..Device::default()

@@ -216,6 +216,25 @@ async fn cards_of_amd_and_intel_are_described_by_sysfs() {
 }
 
 #[tokio::test]
+async fn a_gpu_in_amds_processor_has_the_machines_memory_and_lists_its_processes() {
+    let cdi = "{ kind: amd.com/gpu, devices: [{ name: '0', containerEdits: { deviceNodes: [{ path: /dev/dri/renderD128 }] } }] }";
+    let machine = Machine::new()
+        .with("cdi/amd.yaml", cdi)
+        .with("sys/class/drm/renderD128/device/vendor", "0x1002")
+        .with("sys/class/drm/renderD128/device/device", "0x1586")
+        .with("sys/class/drm/renderD128/device/mem_info_vram_total", "1073741824")
+        .with("sys/class/drm/renderD128/device/mem_info_gtt_total", "17179869184")
+        .with("sys/class/kfd/kfd/proc/77/vram_51826", "4096");
+    let survey = machine.survey().await;
+    assert_eq!(lines(&survey), ["amd.com/gpu=0: 1 × AMD GPU 0x1586, 17 GiB"]);
+    let process = crate::Process { device: "amd.com/gpu=0".to_owned(), id: 77, memory: 4096 };
+    assert_eq!(crate::drm::processes(machine.0.path(), &survey.devices), [process]);
+
+    let card = machine.with("sys/class/drm/renderD128/device/mem_info_vram_vendor", "samsung").survey().await;
+    assert_eq!(lines(&card), ["amd.com/gpu=0: 1 × AMD GPU 0x1586, 1 GiB"]);
+}
+
+#[tokio::test]
 async fn graphics_of_a_processor_need_no_cdi_file() {
     let machine = Machine::new()
         .with("sys/class/drm/renderD128/device/vendor", "0x8086\n")

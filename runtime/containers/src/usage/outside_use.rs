@@ -98,8 +98,8 @@ impl OutsideMeter {
 
     async fn sample(&mut self) -> Option<Sample> {
         let mut devices = self.gpus.borrow().clone();
-        // Asking about an idle card would keep it awake.
-        devices.retain(|device| device.usage.memory_used >= Some(LEAST_GPU_MEMORY));
+        // Asking about an idle card would keep it awake. One without memory of its own may not show that it is in use.
+        devices.retain(|device| device.shares_memory || device.usage.memory_used >= Some(LEAST_GPU_MEMORY));
         let mut strangers = Sources::with_cdi(Vec::new()).processes(&devices).await;
         let filters = HashMap::from([("label", vec![format!("{OWNER}={}", self.engine.owner)])]);
         let options = ListContainersOptionsBuilder::default().filters(&filters).build();
@@ -118,7 +118,8 @@ impl OutsideMeter {
                 sample.memory += group.memory_without(&["inactive_file", "active_file"])?;
                 if !strangers.is_empty() {
                     let own = group.processes();
-                    strangers.retain(|process| !own.contains(&process.id));
+                    let processes: Vec<_> = strangers.extract_if(.., |process| own.contains(&process.id)).collect();
+                    sample.memory += machine_memory_of(&processes, &devices);
                 }
                 groups.insert(id, group);
             }
@@ -157,6 +158,13 @@ impl Sample {
     }
 }
 
+/// Returns the bytes of the machine's memory that processes hold through GPUs. No control group counts them.
+fn machine_memory_of(processes: &[Process], devices: &[Device]) -> u64 {
+    let shares =
+        |process: &&Process| devices.iter().any(|device| device.shares_memory && device.name == process.device);
+    processes.iter().filter(shares).map(|process| process.memory).sum()
+}
+
 /// Accepts a rise above the `previous` reading only as far as the `doubtful` cores can't explain it.
 fn certain_use(measured: Quantity, doubtful: Quantity, previous: Quantity) -> Quantity {
     measured.saturating_sub(doubtful).max(measured.min(previous))
@@ -186,6 +194,14 @@ mod tests {
     fn work_on_an_image_hides_only_a_small_rise() {
         let certain = |cores| certain_use(Quantity::units(cores), Quantity::units(3), Quantity::units(2));
         assert_eq!([1, 4, 16].map(certain), [1, 2, 13].map(Quantity::units));
+    }
+
+    #[test]
+    fn only_a_card_without_memory_of_its_own_takes_the_machines() {
+        let device = |name: &str, shares_memory| Device { name: name.to_owned(), shares_memory, ..Device::default() };
+        let process = |device: &str, memory| Process { device: device.to_owned(), id: 1, memory };
+        let devices = [device("GB10", true), device("L4", false)];
+        assert_eq!(machine_memory_of(&[process("GB10", 90), process("L4", 7), process("GB10", 1)], &devices), 91);
     }
 
     #[test]
