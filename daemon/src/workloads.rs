@@ -175,9 +175,10 @@ impl WorkloadExecutor {
                                 pod.place = Place { gpus: pod.place.gpus, ..places.of(allocation, &agent).await };
                             }
                             if pod.place.gpus > 0 {
-                                let devices =
-                                    agent.read(move |managers, _| managers.rear.devices_of(&allocation).to_vec());
-                                pod.place.devices = devices.await.map_err(|_| StartError::ShuttingDown)?;
+                                let found = agent.read(move |managers, _| pod::gpus_of(managers, &allocation));
+                                let (devices, kind) = found.await.map_err(|_| StartError::ShuttingDown)?;
+                                pod.place.devices = devices;
+                                pod::describe_gpus(&mut pod, kind);
                             }
                             let owner = line.owner().await;
                             pod.options = PodOptions { owner: owner.clone(), ..options };

@@ -208,6 +208,9 @@ pub struct Component {
     /// The containers that may use more CPU than they reserve, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub burstable: Vec<String>,
+    /// The containers that ask for all GPUs of their machine, by name. The node replaces this by a number when it gets the intent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub all_gpus: Vec<String>,
     /// How a compose file publishes its ports, by the name of the port.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub port_sources: BTreeMap<String, PortSource>,
@@ -454,6 +457,7 @@ impl Component {
             depends_on: BTreeMap::new(),
             port_sources: BTreeMap::new(),
             burstable: Vec::new(),
+            all_gpus: Vec::new(),
             volume_names: BTreeMap::new(),
             resized_from: BTreeMap::new(),
         }

@@ -1,6 +1,6 @@
 //! Builds the selectors of an intent's requests.
 
-use kernel::{Quantity, Resource};
+use kernel::{Quantity, Resource, Resources};
 use manager_messages::Program;
 use rear_proto::{
     Selector,
@@ -13,7 +13,7 @@ use crate::{Ability, Constraints, Deployment, Intent};
 impl Intent {
     /// Returns the selector for a replica of the named workload.
     pub fn selector(&self, name: &str, replica: &Deployment) -> Selector {
-        let mut selector = selector(replica, &self.place, &self.abilities());
+        let mut selector = selector_for(replica, self.need(name, replica), &self.place, &self.abilities());
         if replica.has_containers() && self.needs_isolation() {
             selector.filters.push(Ability::NoIsolation.excluded());
         }
@@ -32,6 +32,10 @@ impl Intent {
 ///
 /// Leaves out the price: other nodes see the selector, and must not learn the most that the user would pay.
 pub fn selector(workload: &Deployment, place: &Constraints, shared: &[Ability]) -> Selector {
+    selector_for(workload, workload.resources, place, shared)
+}
+
+fn selector_for(workload: &Deployment, mut need: Resources, place: &Constraints, shared: &[Ability]) -> Selector {
     if let Program::Account { service: name } = &workload.program {
         return service(name, place);
     }
@@ -68,7 +72,6 @@ pub fn selector(workload: &Deployment, place: &Constraints, shared: &[Ability]) 
     if workload.pod().is_some_and(|pod| !pod.seeds.is_empty()) {
         filters.push(Ability::NoRoot.excluded());
     }
-    let mut need = workload.resources;
     need.pods = need.pods.max(Quantity::units(1));
     for resource in Resource::ALL {
         let amount = need.of(resource);

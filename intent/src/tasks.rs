@@ -53,6 +53,12 @@ pub struct Tasks {
     /// Whether tasks get [`INDEX_VARIABLE`], and a host name with it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub indexed: bool,
+    /// Whether the user has named no number of cores. Tasks with GPUs then get their share of a provider's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub default_cpu: bool,
+    /// The same for memory, which also doubles for tasks that run out of it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub default_memory: bool,
     /// Set if the tasks of a slot share a container. Otherwise each task is a new pod or component.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worker: Option<Worker>,
@@ -356,6 +362,7 @@ impl Component {
     fn worker_pod(&self, worker: &Worker, key: Key) -> Workload {
         // The worker limits the time of each task.
         let mut workload = Workload { wall: None, ..self.workload.clone() };
+        workload.share_gpu();
         let size = workload.resources.storage.to_units();
         let Some(pod) = workload.make_deployed_pod() else { return workload };
         // A slot closes when nobody needs its task any more.
@@ -387,7 +394,9 @@ impl Component {
     pub fn slot(&self, intent: IntentId, number: u16) -> Deployment {
         let name = self.replica_name(number);
         let Some(worker) = self.tasks.as_ref().and_then(|tasks| tasks.worker.as_ref()) else {
-            return self.workload.clone().deploy(name);
+            let mut workload = self.workload.clone();
+            workload.share_gpu();
+            return workload.deploy(name);
         };
         let key = key(intent);
         Deployment { purpose: Purpose::Worker { key }, ..self.worker_pod(worker, key).deploy(name) }
@@ -396,6 +405,7 @@ impl Component {
     /// Returns the workload of a task that has a pod or a component of its own.
     pub fn task(&self, tasks: &Tasks, Attempt { task, number }: Attempt) -> Deployment {
         let mut workload = self.workload.clone();
+        workload.share_gpu();
         let stem = format!("{}-{}", workload.name, task - u32::from(tasks.indexed));
         let index = tasks.indexed.then(|| (INDEX_VARIABLE, task - 1));
         let variables = [(TASK_VARIABLE, task), (COUNT_VARIABLE, tasks.count)].into_iter().chain(index);

@@ -41,6 +41,7 @@ mod job_histories;
 mod job_records;
 mod job_results;
 mod job_scripts;
+mod job_sizes;
 mod job_sweeps;
 mod job_waiting;
 mod jobs;

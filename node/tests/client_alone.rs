@@ -117,7 +117,7 @@ async fn run_job(endpoint: Endpoint) -> anyhow::Result<()> {
         packages: PackageChoice::File("requirements.txt".into()),
         sources: Sources { paths: vec!["name.txt".into()], ..Sources::default() },
         out: vec!["results/".parse().unwrap()],
-        memory: Quantity::bytes(256 << 20),
+        memory: Some(Quantity::bytes(256 << 20)),
         ..Job::new(["/bin/sh", "-c", script].map(str::to_owned).into())
     };
     let submission = Submission { request: Request::Job(Box::new(job)), options: SubmitOptions::default() };

@@ -52,8 +52,8 @@ async fn table_and_record_say_which_input_and_commit_each_task_had() {
     assert_eq!(lab.read("results/2/commit").trim(), format!("{second}-dirty"));
 
     let table = lab.read("results/tasks.tsv");
-    let ends: Vec<_> = table.lines().map(|line| line.splitn(10, '\t').last().unwrap()).collect();
-    assert_eq!(ends, ["input\tmodel.depth\t{exit}", "1\t2\t'=1+1", "2\t3\t'=1+1"]);
+    let columns: Vec<_> = table.lines().map(|line| Vec::from_iter(line.split('\t').skip(9).take(3))).collect();
+    assert_eq!(columns, [["input", "model.depth", "{exit}"], ["1", "2", "'=1+1"], ["2", "3", "'=1+1"]]);
     let status = status(&lab, "batch").await;
     assert_eq!(status["inputs"][0]["commit"], first);
     assert_eq!(status["inputs"][1]["files"].as_object().unwrap().len(), 2, "{status}");

@@ -29,10 +29,16 @@ pub(crate) struct Lab {
 
 impl Lab {
     pub(crate) async fn new(settings: &str) -> Option<Self> {
+        Self::with_memory("1Gi", settings).await
+    }
+
+    /// Like [`Self::new`], with a provider that lends this much memory.
+    pub(crate) async fn with_memory(memory: &str, settings: &str) -> Option<Self> {
         if !create_image() {
             return None;
         }
-        let offer = container_offer("2", 8).replacen("memory =", "storage = \"8Gi\", memory =", 1);
+        let sizes = format!("storage = \"8Gi\", memory = \"{memory}\"");
+        let offer = container_offer("2", 8).replacen("memory = \"1Gi\"", &sizes, 1);
         let pair = Pair::new(&offer, settings).await;
         let folder = pair.sandbox.path().join("my project");
         fs::create_dir(&folder).unwrap();

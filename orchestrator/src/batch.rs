@@ -3,6 +3,7 @@
 pub(crate) mod after;
 mod deliveries;
 mod evidence;
+mod growth;
 pub(crate) mod instances;
 mod lifetimes;
 mod providers;

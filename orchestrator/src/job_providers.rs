@@ -1,10 +1,15 @@
-//! Fits a job to the providers that could run it: the processor for its packages, and the internet hosts that it can count on.
+//! Fits a job to the providers that could run it: the processor for its packages, the internet hosts that it can count on, and
+//! the size of its tasks.
+
+mod sizes;
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{Quantity, Resource};
 use rear_proto::{Flavour, Selector, selector::Filter};
 
+pub(crate) use self::sizes::with_more_memory;
+pub use self::sizes::{depends_on_gpus, fit_to_gpus};
 use crate::{
     intent::{Ability, Component, Intent, NO_HOSTS, selector::selector},
     local_images::suitable_offers,

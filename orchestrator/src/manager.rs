@@ -8,6 +8,7 @@ mod observing;
 mod queries;
 mod queue;
 mod revisions;
+mod sharing;
 mod turns;
 mod updates;
 mod user_limits;
@@ -19,7 +20,7 @@ use manager_messages::ToOrchestrator;
 use rear_proto::{RecordError, Refusal, Table, Trace, local::Placement};
 
 use crate::{
-    batch::{after::JobStage, rows::task_row_of},
+    batch::{after::JobStage, rows::task_row_of, state::Batch},
     config::Config,
     context::{Context, Requests, Timer, TimerKind},
     intent_state::IntentState,
@@ -50,6 +51,10 @@ pub struct Manager {
     /// Recently deleted intents, oldest first.
     deleted: VecDeque<IntentView>,
     requests: Requests,
+    /// The intent of each request that REAR has for a shared place.
+    shared_requests: BTreeMap<RequestId, IntentId>,
+    /// The jobs that wait for a survey, to learn whether their memory can grow.
+    growing_jobs: BTreeSet<IntentId>,
     timers: Timers<Timer>,
     revisions: Revisions,
     line: Line,
@@ -72,6 +77,8 @@ impl Manager {
             intents: BTreeMap::new(),
             deleted: VecDeque::new(),
             requests: Requests::new(),
+            shared_requests: BTreeMap::new(),
+            growing_jobs: BTreeSet::new(),
             timers: Timers::default(),
             revisions: Revisions::new(),
             line: Line::default(),
@@ -157,9 +164,10 @@ impl Manager {
         id: IntentId,
         act: impl FnOnce(&mut IntentState, &mut Context<'_>),
     ) {
-        let Self { config, me, intents, deleted, requests, timers, revisions, line, .. } = self;
+        let Self { config, me, intents, deleted, requests, shared_requests, timers, revisions, line, .. } = self;
         let Some(state) = intents.get_mut(&id) else { return };
         revisions.note(id);
+        let first_effect = cx.out.len();
         let mut context = Context {
             now: cx.now,
             me: *me,
@@ -178,6 +186,14 @@ impl Manager {
         act(state, &mut context);
         state.close(&mut context);
         state.set.watch_starts(&mut context);
+        state.set.share_places(&mut context, first_effect);
+        shared_requests.extend(state.set.shared_places.requests().map(|request| (request, id)));
+        let shared_responses = state.set.shared_places.take_responses();
+        if state.set.is_live() && state.batch.as_ref().is_some_and(Batch::awaits_survey) {
+            self.growing_jobs.insert(id);
+        } else {
+            self.growing_jobs.remove(&id);
+        }
         let stage = state.job_stage();
         self.have_jobs_changed |= stage != old_stage || stage == Some(JobStage::Unexamined);
 
@@ -208,6 +224,9 @@ impl Manager {
         // Requests that exceed a user's limit never reach REAR, but fail in the same way as if REAR had refused them.
         for (request, refusal) in std::mem::take(&mut self.line.over_limit) {
             self.handle_message(cx, ToOrchestrator::Failed { request, refusal });
+        }
+        for response in shared_responses {
+            self.handle_message(cx, response);
         }
     }
 
@@ -273,7 +292,7 @@ impl Manager {
         self.intents.get(id).map_or(0, |state| state.set.replicas.log_bytes() + state.set.log_histories.bytes())
     }
 
-    /// Handles a message from another manager of this node.
+    /// Handles a message about one request.
     fn handle_message(&mut self, cx: &mut kernel::Context<'_, Effect>, message: ToOrchestrator) {
         // Orders for data and probes are requests that belong to no replica.
         if self.follow_order(cx, &message) || self.follow_probe(cx, &message) {
@@ -423,7 +442,7 @@ impl kernel::Manager for Manager {
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
         let cx = &mut kernel::Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(cx, message),
+            Input::Manager(message) => self.receive(cx, message),
             Input::Submit { ticket, id, intent, contract } => {
                 let result = self.submit(cx, id, intent, contract, None);
                 respond(ticket, id, result, cx);

@@ -185,7 +185,7 @@ pub enum UserCommand {
     /// Note that the user has fetched all results of the ended job, so that they may expire.
     NoteFetched,
     /// Run the failed tasks again, and those that a stopped job has left.
-    RetryTasks(Repair),
+    RetryTasks(Box<Repair>),
     /// Set the numbers of replicas of these workloads.
     Scale(BTreeMap<String, u16>),
     /// Stop these services and schedules, or all of them. Their data and addresses stay.
@@ -257,8 +257,14 @@ pub struct Repair {
     pub input: Option<String>,
     /// The Git commit of the new input.
     pub commit: Option<String>,
+    /// The cores of each task.
+    pub cpu: Option<Quantity>,
     /// The memory of each task.
     pub memory: Option<Quantity>,
+    /// The GPUs of each task.
+    pub gpu: Option<Quantity>,
+    /// With new GPUs: the providers, whose offers decide the cores and the memory that the user hasn't chosen.
+    pub providers: Vec<crate::survey::Provider>,
     /// The time limit of each task.
     pub time: Option<Span>,
     /// The storage of each slot, including the input.

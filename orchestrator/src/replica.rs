@@ -6,7 +6,7 @@
 //! | layer | files |
 //! |---|---|
 //! | one `Replica` | `state.rs` |
-//! | parts that own their state | `list.rs`, `old_copies.rs`, `releases.rs`, `custody.rs`, `inventory.rs`, `reasons.rs`, `timeline.rs`, `events.rs`, `log_history.rs` |
+//! | parts that own their state | `list.rs`, `old_copies.rs`, `releases.rs`, `shared_places.rs`, `custody.rs`, `inventory.rs`, `reasons.rs`, `timeline.rs`, `events.rs`, `log_history.rs` |
 //! | `ReplicaSet`, which connects the parts, and deploys and stops replicas | `set.rs` |
 //! | `Placer`, which searches for capacity, and its `Visits` to volumes | `placer.rs`, `visits.rs` |
 //!
@@ -48,6 +48,7 @@ mod releases;
 mod rows;
 mod search;
 pub(crate) mod set;
+pub(crate) mod shared_places;
 pub(crate) mod state;
 mod status;
 mod stop_order;

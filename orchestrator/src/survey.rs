@@ -8,9 +8,12 @@ mod unmet;
 use std::fmt;
 
 use kernel::{Quantity, Resource, Resources, Shortage, Span, Time};
-use manager_messages::allocations::{self, Lifetime};
+use manager_messages::{
+    allocations::{self, Lifetime},
+    withheld_gpus,
+};
 use rear_proto::{
-    Flavour, Selector,
+    Flavour, Rate, Selector,
     operator::Quota,
     selector::{Field, Filter, WordTest},
 };
@@ -101,6 +104,8 @@ enum Obstacle {
     StorageInUse,
     /// The provider has paused lending or is outside its lending hours, as this sentence says.
     Closed(String),
+    /// The provider's own programs are using the GPUs that the workload would get, or did a moment ago.
+    GpusWithheld,
     /// The offer stands for machines that its node has to request first.
     OnDemand,
     /// The offer is an allocation that ends before a task has had its time.
@@ -122,7 +127,12 @@ impl Obstacle {
     /// Returns the obstacle's position in an explanation. The obstacles that tell the user most have the rank 0.
     const fn rank(&self) -> u8 {
         match self {
-            Self::Full { .. } | Self::LimitReached { .. } | Self::StorageInUse | Self::Closed(_) | Self::OnDemand => 0,
+            Self::Full { .. }
+            | Self::LimitReached { .. }
+            | Self::StorageInUse
+            | Self::Closed(_)
+            | Self::GpusWithheld
+            | Self::OnDemand => 0,
             Self::OverLimit(_) => 1,
             Self::TooSmall(_) | Self::TooSmallNow(_) | Self::TooShort { .. } => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
@@ -165,6 +175,9 @@ impl Obstacle {
                  (request less with --disk, or see `tombolo explain` for how to free some storage)"
             ),
             Self::Closed(sentence) => sentence.clone(),
+            Self::GpusWithheld => {
+                format!("the owner of {name} is using its GPU (it is lent again after five minutes without use)")
+            }
             Self::OnDemand => format!("{name} is waiting for an allocation from Slurm"),
             Self::TooShort { left, task_time } => format!(
                 "an allocation at {name} is too short: a task may take {task_time}, but would only get {} (use longer \
@@ -264,17 +277,35 @@ impl Offer {
         {
             return Err(Obstacle::LimitReached { resource, limit: limit.of(resource) });
         }
+        if self.flavour.available.gpu < need.gpu && withheld_gpus::are_announced(&self.flavour.properties) {
+            return Err(Obstacle::GpusWithheld);
+        }
         // The limit also covers reservations, kept data and other members' contracts, which this node may not know.
         let may_be_limit = self.limit.is_none_or(|limit| limit.of(resource) != Quota::UNLIMITED);
         Err(Obstacle::Full { resource, may_be_limit })
     }
 
     /// Returns what this domain could use of the offer if nothing else ran there.
-    fn capacity_when_idle(&self) -> Resources {
+    pub(crate) fn capacity_when_idle(&self) -> Resources {
         match &self.limit {
             Some(limit) => self.flavour.base.min(limit),
             None => self.flavour.base,
         }
+    }
+
+    /// Returns what this domain could use of the offer now.
+    pub(crate) fn capacity_now(&self) -> Resources {
+        match &self.limit {
+            Some(limit) => self.flavour.available.min(&limit.saturating_sub(&self.used)),
+            None => self.flavour.available,
+        }
+    }
+
+    /// Returns what a workload would pay; `None` if it can never fit.
+    pub(crate) fn price_when_idle(&self, selector: &Selector) -> Option<Rate> {
+        self.check_idle(selector).ok()?;
+        let idle = Flavour { available: self.flavour.base, ..self.flavour.clone() };
+        Some(selector.fit(&idle, self.round_trip_ms)?.price)
     }
 }
 
@@ -526,17 +557,17 @@ fn asks_for_domain(selector: &Selector, domain: &str) -> bool {
 }
 
 /// Returns the image of a job that only this node has, if there is one.
-fn local_build(intent: &Intent) -> Option<LocalBuild> {
+pub(crate) fn local_build(intent: &Intent) -> Option<LocalBuild> {
     let (job, _) = intent.job()?;
     intent.local_build(&job.workload.name)
 }
 
 /// Returns the providers that can get a workload's images. A workload `is_pinned` if only this node has its images.
-fn eligible(is_pinned: bool, providers: &[Provider]) -> impl Iterator<Item = &Provider> {
+pub(crate) fn eligible(is_pinned: bool, providers: &[Provider]) -> impl Iterator<Item = &Provider> {
     providers.iter().filter(move |provider| provider.is_this_node || !is_pinned)
 }
 
-fn slot_selector(intent: &Intent) -> Option<Selector> {
+pub(crate) fn slot_selector(intent: &Intent) -> Option<Selector> {
     let (job, _) = intent.job()?;
     // Any id will do, since it only determines the worker's key.
     let slot = job.slot(kernel::IntentId([0; 16]), 1);

@@ -173,6 +173,12 @@ pub struct TasksView {
     pub succeeded: u32,
     /// The number of tasks that have failed for good.
     pub failed: u32,
+    /// What each task gets.
+    pub resources: Resources,
+    /// How many tasks share a contract, and its GPU.
+    pub tasks_per_place: u16,
+    /// Whether the user has left the cores or the memory to Tombolo.
+    pub has_default_share: bool,
     /// How often providers have interrupted tasks.
     pub interruptions: u32,
     /// The tasks that are running.

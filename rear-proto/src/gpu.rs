@@ -93,6 +93,8 @@ pub struct Device {
     pub fault: Option<Fault>,
     /// Whether an image could run code on the machine through the hooks of its CDI file. Other domains don't get such a GPU.
     pub has_unsafe_hooks: bool,
+    /// Whether it uses the machine's memory, which no control group then counts.
+    pub shares_memory: bool,
     /// Its latest usage.
     pub usage: GpuUsage,
 }
@@ -207,6 +209,11 @@ pub fn gibibytes(memory: Quantity) -> String {
 /// Returns whether an amount of GPUs is a whole number.
 pub fn is_whole(amount: Quantity) -> bool {
     Quantity::units(amount.to_units()) == amount
+}
+
+/// Returns how many GPUs an amount takes, of which the last may be used in part.
+pub fn cards(amount: Quantity) -> u64 {
+    amount.to_units() + u64::from(!is_whole(amount))
 }
 
 impl Device {

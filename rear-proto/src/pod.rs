@@ -122,6 +122,9 @@ pub struct Container {
     /// Number of GPUs; see [`Pod::divide_gpus`].
     #[serde(skip_serializing_if = "is_default")]
     pub gpus: u32,
+    /// Set if other containers may use its GPUs too: the number of its first one among those of its contract, from zero.
+    #[serde(skip_serializing_if = "is_default")]
+    pub first_gpu: Option<u32>,
     /// Must succeed before the other probes start. The container is ended if it doesn't.
     #[serde(skip_serializing_if = "is_default")]
     pub startup_probe: Option<Probe>,

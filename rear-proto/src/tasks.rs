@@ -39,6 +39,20 @@ pub const SKIPPED_ENTRYPOINT_VARIABLE: &str = "TOMBOLO_SKIPPED_ENTRYPOINT";
 pub const SALVAGE_VARIABLE: &str = "TOMBOLO_SALVAGE";
 /// The variables with the number of a task's CPUs. Without them, libraries start a thread for each CPU of the machine.
 pub const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU_COUNT"];
+/// The variable in which a provider describes a worker's GPUs, as the JSON of a [`Card`].
+pub const GPU_VARIABLE: &str = "TOMBOLO_GPU";
+
+/// The kind of GPU that a task has had, as far as its provider knows it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Card {
+    /// The model, such as `NVIDIA L4`.
+    pub model: Option<String>,
+    /// The version of the driver.
+    pub driver: Option<String>,
+    /// The bytes of each.
+    pub memory: Option<u64>,
+}
 /// The variable with the memory limit, in bytes, of a worker that runs without a container engine. Such a worker enforces the
 /// limit itself, accepts connections at the socket that is its standard input, prints [`READY_LINE`] once it does, and exits when
 /// nobody reads its standard output.

@@ -17,6 +17,7 @@
 //! | nothing runs twice that must not | `once.rs` | on each order to a runtime |
 //! | schedules run; subscribers and partners with HTTP get all news | `recurring.rs` | each second, at the end |
 //! | each task counts once, and is stored before it is confirmed; jobs keep their limit of slots, and end | `tasks.rs` | on changes, each second |
+//! | no card serves two contracts, or more tasks than fit | `gpus.rs` | after each event of a provider |
 //! | guests get their notice and are gone at its end; a closed machine takes none | `notices.rs` | after each event of a provider, each second |
 //! | just enough guests leave for a standby order, which gets their room or lapses; borrowers take turns | `standbys.rs` | the same |
 //! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
@@ -32,6 +33,7 @@
 mod borders;
 mod custody;
 mod digests;
+mod gpus;
 mod line;
 mod liveness;
 pub mod memory;
@@ -186,6 +188,7 @@ impl Auditor {
             WorldEvent::Settled { node, event, batch } => {
                 self.usage.record_batch(world, *node, event, batch);
                 self.check_event(world, *node, batch)?;
+                gpus::check(world, *node)?;
             }
             WorldEvent::Request { node, from, ticket, request } => {
                 if let Request::List(list) = request {

@@ -159,6 +159,9 @@ pub struct DomainSpec {
     /// Memory of an offering node.
     #[serde(default = "default_memory")]
     pub memory: Range<kernel::Quantity>,
+    /// GPUs of an offering node.
+    #[serde(default)]
+    pub gpus: u16,
     /// The price of a whole node for an hour, in millionths of a euro.
     #[serde(default = "default_price")]
     pub price: Range<u64>,

@@ -16,6 +16,7 @@ const TEXTS: &[(&str, &str)] = &[
     ("routines", include_str!("../scenarios/routines.toml")),
     ("batches", include_str!("../scenarios/batches.toml")),
     ("owners", include_str!("../scenarios/owners.toml")),
+    ("shared-cards", include_str!("../scenarios/shared-cards.toml")),
     ("turns", include_str!("../scenarios/turns.toml")),
     ("midnight", include_str!("../scenarios/midnight.toml")),
     ("bad-lines", include_str!("../scenarios/bad-lines.toml")),

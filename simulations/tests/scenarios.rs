@@ -79,6 +79,7 @@ scenarios! {
     all_holds_for_recurring_work: "routines", 200 nodes, 60 min, 3 seeds;
     all_holds_for_jobs_with_tasks: "batches", 200 nodes, 60 min, 3 seeds;
     all_holds_when_owners_return: "owners", 200 nodes, 60 min, 3 seeds;
+    all_holds_when_tasks_share_gpus: "shared-cards", 200 nodes, 60 min, 3 seeds;
     all_holds_when_borrowers_take_turns: "turns", 200 nodes, 60 min, 3 seeds;
     all_holds_across_midnight: "midnight", 200 nodes, 120 min, 3 seeds;
     all_holds_on_bad_lines: "bad-lines", 200 nodes, 60 min, 3 seeds;

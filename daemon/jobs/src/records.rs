@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use daemon_schema::{InputVersion, JobRecord, RecordBody, RecordStatus, TaskRuns, ValueList};
+use daemon_schema::{InputVersion, JobRecord, RecordBody, RecordStatus, TaskResult, TaskRuns, TaskUsage, ValueList};
 use durable::SmallFile;
 use kernel::{IntentId, Time};
 use layout::{program, redact, spec};
@@ -18,10 +18,16 @@ use orchestrator::intent::Intent;
 use tokio::task::spawn_blocking;
 use worker::values::{List, Values};
 
-use crate::{Jobs, after::describe_gathered, store::Folder};
+use crate::{
+    Jobs,
+    after::describe_gathered,
+    store::{Entry, Folder},
+};
 
 /// The most bytes of all records, beyond which the oldest are removed. That of a project with 500 files takes about 60 kB.
 const MAX_BYTES: u64 = 1 << 30;
+/// The most tasks whose use a record lists. A sweep's table has all of them.
+const LISTED_USAGE: usize = 20;
 
 impl Jobs {
     /// Returns the record of a job, even if that has expired.
@@ -135,7 +141,10 @@ impl Jobs {
         let length = self.job(id).stored_beyond(0, Duration::ZERO).await;
         let folder = self.folder(id);
         let pinned = pinned_program(&intent);
-        status.runs = spawn_blocking(move || runs(&folder, length, pinned.as_deref())).await??;
+        let (runs, usage) = spawn_blocking(move || runs(&folder, length, pinned.as_deref())).await??;
+        status.runs = runs;
+        status.most_used = usage.values().copied().reduce(TaskUsage::most).filter(|_| usage.len() > 1);
+        status.usage = usage.into_iter().take(LISTED_USAGE).map(|(task, used)| (task.to_string(), used)).collect();
 
         let sources = status.inputs.last().map_or(&[][..], |input| &input.sources);
         let Some(spec) = spec(&intent, status.origin.as_ref(), sources) else { return Ok(None) };
@@ -178,6 +187,8 @@ fn new_status(id: IntentId, arrived: Time) -> RecordStatus {
         task: None,
         of_tasks: None,
         runs: Vec::new(),
+        usage: BTreeMap::new(),
+        most_used: None,
         origin: None,
         inputs: Vec::new(),
     }
@@ -188,23 +199,34 @@ fn pinned_program(intent: &Intent) -> Option<String> {
     Some(program(intent)).filter(|program| program.starts_with("sha256:") || program.contains("@sha256:"))
 }
 
-/// Groups the tasks by the input and the image of their latest results.
-fn runs(folder: &Folder, length: u64, pinned: Option<&str>) -> io::Result<Vec<TaskRuns>> {
+/// Groups the tasks by the input, the image and the GPUs of their latest results, and returns what each has used.
+fn runs(folder: &Folder, length: u64, pinned: Option<&str>) -> io::Result<(Vec<TaskRuns>, BTreeMap<u32, TaskUsage>)> {
     let mut latest = BTreeMap::new();
+    let mut usage = BTreeMap::new();
     for found in folder.entries(0..length)? {
-        let (_, Some(entry)) = found? else { continue };
+        let (_, Some(mut entry)) = found? else { continue };
         // No worker has reported the end of a task that was lost, or that couldn't start.
         if entry.outcome.archive.is_some() || entry.outcome.end.failure.is_none() {
-            let details = entry.outcome.details;
-            let image = pinned.map(str::to_owned).or(details.image);
-            latest.insert(entry.outcome.end.attempt.task, (details.replacements.saturating_add(1), image));
+            let details = &mut entry.outcome.details;
+            let image = pinned.map(str::to_owned).or(details.image.take());
+            let card = details.card.clone().unwrap_or_default();
+            let result = TaskResult::from(Entry { inline: Vec::new(), ..entry });
+            latest.insert(result.task, (result.input, image, card.model, card.driver));
+            usage.insert(result.task, result.usage());
         }
     }
     let mut groups: BTreeMap<_, Vec<u32>> = BTreeMap::new();
     for (task, made_with) in latest {
         groups.entry(made_with).or_default().push(task);
     }
-    Ok(groups.into_iter().map(|((input, image), tasks)| TaskRuns { tasks: ranges(&tasks), input, image }).collect())
+    let runs = groups.into_iter().map(|((input, image, gpu, driver), tasks)| TaskRuns {
+        tasks: ranges(&tasks),
+        input,
+        image,
+        gpu,
+        driver,
+    });
+    Ok((runs.collect(), usage))
 }
 
 /// Writes ascending numbers as `1-4,7`.

@@ -213,6 +213,9 @@ impl SlotSession {
         outcome.value.truncate(outcome.value.floor_char_boundary(MAX_VALUE));
         let is_reference = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
         outcome.details.image.take_if(|image| image.len() > MAX_NOTES.1 || !is_reference(image));
+        for text in outcome.details.card.iter_mut().flat_map(|card| [&mut card.model, &mut card.driver]) {
+            text.take_if(|text| text.len() > MAX_NOTES.1 || text.contains(char::is_control));
+        }
         outcome.details.notes.truncate(MAX_NOTES.0);
         outcome.details.notes.iter_mut().for_each(|note| note.truncate(note.floor_char_boundary(MAX_NOTES.1)));
         let attempt = outcome.end.attempt;

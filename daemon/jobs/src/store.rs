@@ -79,6 +79,10 @@ impl From<Entry> for TaskResult {
             whole_output: details.has_whole_output,
             incomplete: details.is_incomplete,
             peak_memory: details.peak_memory,
+            cpu_ms: details.used.cpu_ms,
+            throttled_ms: details.used.throttled_ms,
+            peak_gpu_memory: details.used.peak_gpu_memory,
+            gpu_memory: details.card.and_then(|card| card.memory),
             notes: details.notes,
             input: details.replacements.saturating_add(1),
         }

@@ -98,7 +98,7 @@ open_enum! {
 
 open_enum! {
     /// Whether a GPU is available.
-    GpuState { Free = "free", Allocated = "allocated", Faulty = "faulty", NotOffered = "not-offered" }
+    GpuState { Free = "free", Allocated = "allocated", Withheld = "withheld", Faulty = "faulty", NotOffered = "not-offered" }
 }
 
 open_enum! {

@@ -34,7 +34,8 @@ pub struct Gpu {
     /// The GPU's model and readings.
     #[serde(flatten)]
     pub readings: GpuReadings,
-    /// `free`, `allocated`, `faulty` or `not-offered`.
+    /// `free`, `allocated`, `faulty`, `not-offered`, or `withheld` if programs outside Tombolo have used it in the last five
+    /// minutes, so that it isn't lent.
     pub state: GpuState,
     /// What is wrong with a faulty GPU: `gone`, `memory-errors`, `overheated`, or `unchecked` if its health can't be
     /// checked.

@@ -23,6 +23,17 @@ pub struct Tasks {
     pub succeeded: u32,
     /// Number of tasks that have failed and have no retries left.
     pub failed: u32,
+    /// The cores of each task.
+    pub cpu: Quantity,
+    /// The memory of each task. It grows if the user has chosen none, and a task runs out of it.
+    pub memory: Quantity,
+    /// The GPUs of each task, or its part of one.
+    pub gpu: Quantity,
+    /// How many tasks share a contract and its GPU; 1 unless `gpu` is a fraction.
+    pub per_contract: u16,
+    /// Whether the user has left the cores or the memory of the tasks to Tombolo; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_default_share: bool,
     /// How often providers have interrupted tasks to take their machines back.
     pub interruptions: u32,
     /// The running tasks.
@@ -93,7 +104,7 @@ pub struct Tasks {
     pub cost: BTreeMap<String, Money>,
 }
 
-/// What a provider charges for one slot of a job, which runs one task at a time.
+/// What a provider charges for one slot of a job, which runs one task at a time, or for the slots that share a GPU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SlotPrice {
     /// The provider.
@@ -209,12 +220,70 @@ pub struct TaskResult {
     pub incomplete: bool,
     /// The peak memory use of the attempt's container in bytes; `null` if it wasn't measured.
     pub peak_memory: Option<u64>,
+    /// The processor time of the attempt's processes in milliseconds; left out if it wasn't measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_ms: Option<u64>,
+    /// The further processor time that they would have used with more cores; left out if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub throttled_ms: Option<u64>,
+    /// The most bytes that they have had on GPUs; left out if it wasn't measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peak_gpu_memory: Option<u64>,
+    /// The bytes that each of the attempt's GPUs has; left out if that isn't known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpu_memory: Option<u64>,
     /// Notes on how the attempt differed from running the command locally. They may come from the provider, so escape
     /// them before displaying them.
     pub notes: Vec<String>,
     /// The version of the input that the attempt had, from 1. The job's record lists the versions.
     #[serde(default)]
     pub input: u32,
+}
+
+/// What a task has used, or the most that any task of a job has. A figure that wasn't measured is left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TaskUsage {
+    /// The duration in milliseconds.
+    pub duration_ms: u64,
+    /// The processor time in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu_ms: Option<u64>,
+    /// The further processor time that it would have used with more cores.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub throttled_ms: Option<u64>,
+    /// The most bytes of memory, without the page cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_memory: Option<u64>,
+    /// The most bytes on GPUs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_gpu_memory: Option<u64>,
+    /// The bytes that each of its GPUs has; for a job, those of the smallest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gpu_memory: Option<u64>,
+}
+
+impl TaskResult {
+    /// Returns what the attempt has used.
+    pub const fn usage(&self) -> TaskUsage {
+        let Self { duration_ms, cpu_ms, throttled_ms, peak_memory, peak_gpu_memory, gpu_memory, .. } = *self;
+        TaskUsage { duration_ms, cpu_ms, throttled_ms, peak_memory, peak_gpu_memory, gpu_memory }
+    }
+}
+
+impl TaskUsage {
+    /// Returns the most of each figure.
+    #[must_use]
+    pub fn most(self, other: Self) -> Self {
+        Self {
+            duration_ms: self.duration_ms.max(other.duration_ms),
+            cpu_ms: self.cpu_ms.max(other.cpu_ms),
+            throttled_ms: self.throttled_ms.max(other.throttled_ms),
+            peak_memory: self.peak_memory.max(other.peak_memory),
+            peak_gpu_memory: self.peak_gpu_memory.max(other.peak_gpu_memory),
+            gpu_memory: self.gpu_memory.into_iter().chain(other.gpu_memory).min(),
+        }
+    }
 }
 
 /// The input files and folders that a job distributes with `--scatter`. Each is only sent to the tasks that have its
@@ -323,8 +392,14 @@ pub struct RetryBody {
     /// The Git commit of the new working folder, which the tasks get as `TOMBOLO_COMMIT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
+    /// The cores of each task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<Quantity>,
     /// The memory of each task.
     pub memory: Option<Quantity>,
+    /// The GPUs of each task, or its part of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpu: Option<Quantity>,
     /// The time limit of each task.
     pub time: Option<Span>,
     /// The disk space for each of the job's containers, including the input files.

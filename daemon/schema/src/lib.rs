@@ -129,7 +129,7 @@ pub use intents::{
 pub use jobs::{
     ArchivedFile, ArchivedFiles, Checkpoint, FailedTask, Failure, FetchedBody, FileCount, InputBody, JobInput,
     Position, ResultArchive, Results, RetryBody, RunningTask, ScatteredInput, ShellOptions, SlotPrice, StoredResults,
-    TaskOutput, TaskResult, Tasks,
+    TaskOutput, TaskResult, TaskUsage, Tasks,
 };
 pub use lab::{LAB_PREFIX, Lab};
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};

@@ -56,6 +56,12 @@ pub struct RecordStatus {
     /// The tasks that have a result, grouped by what made it.
     #[serde(default)]
     pub runs: Vec<TaskRuns>,
+    /// What the latest runs of the first 20 tasks have used, by the task's number.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub usage: BTreeMap<String, super::TaskUsage>,
+    /// The most that the latest run of any task has used; left out unless several tasks have run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub most_used: Option<super::TaskUsage>,
     /// What the user's machine has contributed; left out unless the client has described that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<JobOrigin>,
@@ -78,7 +84,7 @@ pub struct ValueList {
     pub is_column: bool,
 }
 
-/// Tasks whose latest results came from the same input and image.
+/// Tasks whose latest results came from the same input, image and kind of GPU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TaskRuns {
     /// Their numbers, such as `1-4,7`.
@@ -88,6 +94,12 @@ pub struct TaskRuns {
     /// Their image, as `NAME@sha256:DIGEST`, or as `sha256:DIGEST` if no registry's digest is known; `null` if their
     /// provider didn't report it.
     pub image: Option<String>,
+    /// The model of their GPUs; left out if they had none, or their provider didn't report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpu: Option<String>,
+    /// The version of the driver for those GPUs; left out likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub driver: Option<String>,
 }
 
 /// What a job got from the user's machine, other than its input.

@@ -8,12 +8,14 @@ use driver::{
     image::{is_same_image, registry_of},
     pod::{Place, PodSpec, Pull},
 };
-use kernel::{Quantity, Resources, Span};
+use kernel::{AllocationId, Quantity, Resources, Span};
 use orchestrator::intent::{LocalBuild, NO_HOSTS, PERMITTED_HOSTS};
 use rear_proto::{
-    Refusal, gpu,
+    Refusal,
+    gpu::{self, Description},
     library::Reference,
     pod::{Container, NODE_VARIABLE, Pod, Value, Variable},
+    tasks::{Card, GPU_VARIABLE},
 };
 use vfabric::{Deployment, Program, messages::Instance};
 
@@ -85,7 +87,7 @@ pub(crate) fn pod(
     node_name: String,
 ) -> Result<PodSpec, String> {
     let asked_gpus = workload.resources.gpu;
-    let gpus = asked_gpus.min(within.gpu).to_units();
+    let gpus = gpu::cards(asked_gpus.min(within.gpu));
     // Pods without a request share the storage, so the driver must know them.
     let storage_bytes = workload.resources.storage.min(within.storage).to_units();
     let limits = driver::spec::Limits { storage_bytes, ..limits(&workload, within) };
@@ -104,7 +106,9 @@ pub(crate) fn pod(
             return Err("the workload has no container image".to_owned());
         }
     };
-    if pod.gpus() > gpus || !gpu::is_whole(asked_gpus) || asked_gpus.to_units() > gpus {
+    // Only the pods that say so share a GPU, since another pod would wait for it in vain.
+    let is_usable = gpu::is_whole(asked_gpus) || pod.shares_gpus();
+    if pod.gpus() > gpus || !is_usable || asked_gpus > within.gpu {
         return Err(format!(
             "the workload must request a whole number of GPUs, and no more than the {} in its contract",
             within.gpu.to_units()
@@ -143,6 +147,24 @@ pub(crate) fn pod(
         place: Place { gpus, ..Place::default() },
         options: PodOptions::default(),
     })
+}
+
+/// Returns the names of an allocation's GPUs on this machine, and their kind.
+pub(crate) fn gpus_of(managers: &Managers, allocation: &AllocationId) -> (Vec<String>, Option<Description>) {
+    let names = managers.rear.devices_of(allocation);
+    let device = managers.rear.gpus().iter().find(|device| device.is_among(names));
+    (names.to_vec(), device.map(|device| device.description.clone()))
+}
+
+/// Tells a worker which kind of GPU it has, for the results of its tasks.
+pub(crate) fn describe_gpus(spec: &mut PodSpec, kind: Option<Description>) {
+    let in_cluster = || spec.place.gpu_kind.as_ref().map(|kind| (kind.model.clone(), kind.memory));
+    let driver = kind.as_ref().and_then(|kind| kind.driver.as_ref()).map(ToString::to_string);
+    let (model, memory) = kind.map(|kind| (kind.model, kind.memory)).or_else(in_cluster).unwrap_or_default();
+    let text = serde_json::json!(Card { model, driver, memory: memory.map(Quantity::to_units) }).to_string();
+    for container in spec.pod.containers.iter_mut().filter(|container| container.worker) {
+        container.env.push(Variable { name: GPU_VARIABLE.to_owned(), value: Value::Text(text.replace('$', "$$")) });
+    }
 }
 
 /// Returns whether this node belongs to one user, and an instance isn't known to be that user's.

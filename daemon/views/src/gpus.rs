@@ -19,8 +19,9 @@ pub fn gpus(managers: &Managers) -> Vec<schema::Gpu> {
         let state = match (device.fault, allocation) {
             (Some(_), _) => GpuState::Faulty,
             (None, Some(_)) => GpuState::Allocated,
-            (None, None) if managers.rear.offers_gpu(device) => GpuState::Free,
-            (None, None) => GpuState::NotOffered,
+            (None, None) if !managers.rear.offers_gpu(device) => GpuState::NotOffered,
+            (None, None) if managers.rear.withholds_gpu(device) => GpuState::Withheld,
+            (None, None) => GpuState::Free,
         };
         schema::Gpu {
             device: device.name.clone(),

@@ -67,7 +67,7 @@ pub(crate) fn read(
     let first = workloads.first().map(|component: &Component| component.workload.name.clone());
     let mut intent = Intent::new(name.or(first)?, workloads);
     settings::apply(top, services.iter().map(|service| &service.field), &mut intent);
-    gpus::restrict(top, services.iter().map(|service| service.gpus), &mut intent.place);
+    gpus::restrict(top, services.iter().map(|service| &service.gpus), &mut intent.place);
     // Only a complete intent can be checked.
     if !top.cx.report.has_errors()
         && let Err(InvalidIntent { path, why }) = intent.check()

@@ -1,4 +1,4 @@
-//! Turns the various ways to ask for GPUs into a number and a vendor.
+//! Turns the various ways to ask for GPUs into cards and a vendor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,28 +13,76 @@ use crate::{field::Field, keys, tree::Value, variables::Filled};
 const VENDORS: [Vendor; 3] = [Vendor::Nvidia, Vendor::Amd, Vendor::Intel];
 /// The OCI runtimes that add GPUs, each with the variable that selects them.
 const RUNTIMES: [(Vendor, &str); 2] = [(Vendor::Nvidia, VISIBLE_DEVICES), (Vendor::Amd, "AMD_VISIBLE_DEVICES")];
-/// A file that asks for all GPUs leaves their number to the machine, as one without `cpus` does for cores.
-const ONE_GPU: &str = "the service runs as on a machine with one GPU: for more, use 'gpus' with a 'count'";
+const ALL_GPUS: &str =
+    "the service gets all GPUs of the largest suitable machine: for fewer, use 'gpus' with a 'count'";
+/// More than any machine has.
+const MAX_GPUS: u32 = 1024;
+/// The first card is `/dev/dri/renderD128`.
+const FIRST_RENDER_NODE: u32 = 128;
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Request {
-    pub(crate) count: u64,
+    /// The cards that Docker would give the service. Services that have a card in common share it.
+    pub(crate) cards: BTreeSet<Card>,
+    /// Whether it asks for all cards of its machine. `cards` then only has the first.
+    pub(crate) is_all: bool,
     vendor: Option<Vendor>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Card {
+    Number(u32),
+    /// A UUID, or a slice of a card.
+    Named(String),
+}
+
+impl Request {
+    fn first(count: u32) -> Self {
+        Self { cards: (0..count.min(MAX_GPUS)).map(Card::Number).collect(), ..Self::default() }
+    }
+
+    fn all(field: &Field<'_>) -> Self {
+        field.note(ALL_GPUS);
+        Self { is_all: true, ..Self::first(1) }
+    }
+
+    fn of_ids<'a>(ids: impl IntoIterator<Item = &'a str>, field: &Field<'_>) -> Self {
+        // A CDI name ends with the id.
+        let ids: Vec<_> = ids.into_iter().map(|id| id.rsplit('=').next().unwrap_or(id).trim()).collect();
+        if ids.contains(&"all") {
+            return Self::all(field);
+        }
+        let card = |id: &str| id.parse().map_or_else(|_| Card::Named(id.to_owned()), Card::Number);
+        Self { cards: ids.into_iter().map(card).collect(), ..Self::default() }
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.cards.len() as u64
+    }
+
+    /// Returns whether two services would use the same card.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        let have_cards = !self.cards.is_empty() && !other.cards.is_empty();
+        have_cards && (self.is_all || other.is_all || !self.cards.is_disjoint(&other.cards))
+    }
 }
 
 /// A device file or CDI name that belongs to a GPU.
 struct Device<'a> {
     vendor: Option<Vendor>,
-    /// Set if it names a single card. One card has several kinds of device, such as `card0` and `renderD128`.
-    kind: Option<&'a str>,
+    /// The kind of device and the id, if it names a single card. One card has several kinds, such as `card0` and `renderD128`.
+    card: Option<(&'a str, &'a str)>,
 }
 
 pub(crate) fn read(name: &str, service: &Field<'_>, environment: &BTreeMap<String, Filled>) -> Request {
     // Files often ask for the same GPUs in several ways, so these don't add up.
     let devices = devices(name, service);
     let implied = || {
-        let requests = of_devices(&devices).into_iter().chain(of_runtime(service, environment));
-        requests.reduce(|one, other| Request { count: one.count.max(other.count), vendor: other.vendor })
+        let requests = of_devices(service, &devices).into_iter().chain(of_runtime(service, environment));
+        requests.reduce(|one, other| {
+            let vendor = other.vendor;
+            Request { vendor, ..std::cmp::max_by_key(one, other, |request| (request.count(), request.is_all)) }
+        })
     };
     let request = reserved(service).or_else(implied);
     // Other runtimes may be sandboxes.
@@ -49,7 +97,7 @@ pub(crate) fn read(name: &str, service: &Field<'_>, environment: &BTreeMap<Strin
 }
 
 /// Restricts an application to the vendor that its services ask for, unless the user has chosen one.
-pub(crate) fn restrict(top: &Field<'_>, requests: impl Iterator<Item = Request>, place: &mut Constraints) {
+pub(crate) fn restrict<'a>(top: &Field<'_>, requests: impl Iterator<Item = &'a Request>, place: &mut Constraints) {
     let vendors = Vec::from_iter(requests.filter_map(|request| request.vendor).collect::<BTreeSet<_>>());
     let test = match vendors[..] {
         [] => return,
@@ -102,20 +150,21 @@ fn reserved(service: &Field<'_>) -> Option<Request> {
         let gpus = generic.filter(|field| field.word("kind").is_some_and(|kind| kind.to_lowercase().contains("gpu")));
         entries.extend(gpus.filter_map(|field| field.get("value")));
     }
-    let count = entries.iter().filter_map(count).map(u64::from).sum();
-    (!entries.is_empty()).then(|| Request { count, vendor: entries.iter().find_map(vendor) })
+    let mut request = Request { vendor: entries.iter().find_map(vendor), ..Request::default() };
+    for Request { cards, is_all, .. } in entries.iter().filter_map(of_entry) {
+        request.cards.extend(cards);
+        request.is_all |= is_all;
+    }
+    (!entries.is_empty()).then_some(request)
 }
 
-fn count(entry: &Field<'_>) -> Option<u32> {
-    let ids = entry.list("device_ids").len();
+fn of_entry(entry: &Field<'_>) -> Option<Request> {
+    let ids = entry.texts("device_ids");
     let count = if entry.is_map() { entry.get("count") } else { Some(entry.clone()) };
     match count.filter(|count| !matches!(count.item.text(), Some("all" | "-1"))) {
-        Some(count) => count.number(),
-        None if ids > 0 => u32::try_from(ids).ok(),
-        None => {
-            entry.note(ONE_GPU);
-            Some(1)
-        }
+        Some(count) => count.number().map(Request::first),
+        None if ids.is_empty() => Some(Request::all(entry)),
+        None => Some(Request::of_ids(ids.iter().map(String::as_str), entry)),
     }
 }
 
@@ -139,7 +188,7 @@ fn devices<'a>(name: &str, service: &Field<'a>) -> BTreeMap<&'a str, Device<'a>>
 fn device(source: &str) -> Option<Device<'_>> {
     if let Some((kind, id)) = source.split_once('=') {
         let vendor = VENDORS.into_iter().find(|vendor| kind.strip_suffix(".com/gpu") == Some(vendor.name()))?;
-        return Some(Device { vendor: Some(vendor), kind: (id != "all").then_some(kind) });
+        return Some(Device { vendor: Some(vendor), card: (id != "all").then_some((kind, id)) });
     }
     let stem = source.strip_prefix("/dev/")?.trim_end_matches(|c: char| c.is_ascii_digit() || c == '/');
     let vendor = match stem.split('/').next()? {
@@ -148,14 +197,23 @@ fn device(source: &str) -> Option<Device<'_>> {
         first if first.starts_with("nvidia") => Some(Vendor::Nvidia),
         _ => return None,
     };
-    Some(Device { vendor, kind: matches!(stem, "nvidia" | "dri/card" | "dri/renderD").then_some(stem) })
+    let id = &source["/dev/".len() + stem.len()..];
+    Some(Device { vendor, card: matches!(stem, "nvidia" | "dri/card" | "dri/renderD").then_some((stem, id)) })
 }
 
-fn of_devices(devices: &BTreeMap<&str, Device<'_>>) -> Option<Request> {
-    let mut cards = BTreeMap::new();
-    devices.values().filter_map(|device| device.kind).for_each(|kind| *cards.entry(kind).or_insert(0) += 1);
-    let vendor = devices.values().find_map(|device| device.vendor);
-    (!devices.is_empty()).then(|| Request { count: cards.into_values().max().unwrap_or(1), vendor })
+fn of_devices(service: &Field<'_>, devices: &BTreeMap<&str, Device<'_>>) -> Option<Request> {
+    let field = service.get("devices").filter(|_| !devices.is_empty())?;
+    let mut ids = BTreeMap::<_, Vec<_>>::new();
+    for (kind, id) in devices.values().filter_map(|device| device.card) {
+        let id = id.parse::<u32>().map_or_else(|_| id.to_owned(), |number| (number % FIRST_RENDER_NODE).to_string());
+        ids.entry(kind).or_default().push(id);
+    }
+    let request = match ids.into_values().max_by_key(Vec::len) {
+        Some(ids) => Request::of_ids(ids.iter().map(String::as_str), &field),
+        None if devices.keys().any(|name| name.ends_with("=all")) => Request::all(&field),
+        None => Request::first(1),
+    };
+    Some(Request { vendor: devices.values().find_map(|device| device.vendor), ..request })
 }
 
 fn runtime(service: &Field<'_>) -> Option<(Vendor, &'static str)> {
@@ -168,11 +226,8 @@ fn of_runtime(service: &Field<'_>, environment: &BTreeMap<String, Filled>) -> Op
     let (vendor, variable) = runtime(service)?;
     // CUDA images set the variable themselves.
     let selected = environment.get(variable).map_or("all", |value| value.text.trim());
-    if selected == "all" {
-        service.get("runtime")?.note(ONE_GPU);
-    }
-    let count = selected.split_terminator(',').count() as u64;
-    (!selects_none(selected)).then_some(Request { count, vendor: Some(vendor) })
+    let field = service.get("runtime").filter(|_| !selects_none(selected))?;
+    Some(Request { vendor: Some(vendor), ..Request::of_ids(selected.split_terminator(','), &field) })
 }
 
 fn selects_none(devices: &str) -> bool {

@@ -1,8 +1,8 @@
-//! Finds the services that must run in one pod: those with common written data, or with a common network.
+//! Finds the services that must run in one pod: those with common written data, a common network or a common GPU.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{mounts::Store, service::Service, volumes};
+use crate::{gpus::Card, mounts::Store, service::Service, volumes};
 
 /// The services of one pod.
 pub(crate) struct Group<'a> {
@@ -15,6 +15,15 @@ pub(crate) struct Group<'a> {
 impl Group<'_> {
     pub(crate) fn has(&self, service: usize) -> bool {
         self.members.iter().any(|(number, _)| *number == service)
+    }
+
+    /// Returns the cards of all members in their order; none unless some members share one.
+    pub(crate) fn shared_cards(&self) -> Vec<&Card> {
+        let requests: Vec<_> = self.members.iter().map(|(_, service)| &service.gpus).collect();
+        let overlap =
+            requests.iter().enumerate().any(|(at, one)| requests[..at].iter().any(|other| one.overlaps(other)));
+        let cards: BTreeSet<_> = requests.iter().filter(|_| overlap).flat_map(|request| &request.cards).collect();
+        cards.into_iter().collect()
     }
 }
 
@@ -32,6 +41,12 @@ pub(crate) fn form<'a>(services: &'a [Service<'a>]) -> Vec<Group<'a>> {
         }
         if let Some(host) = services.iter().position(|other| Some(other.name) == service.host("network_mode")) {
             join(host, number);
+        }
+        // Each of several replicas gets GPUs of its own.
+        for (earlier, other) in services[..number].iter().enumerate() {
+            if service.replicas == 1 && other.replicas == 1 && service.gpus.overlaps(&other.gpus) {
+                join(earlier, number);
+            }
         }
     }
     for users in users.values().filter(|users| users.iter().any(|(_, mount)| !mount.read_only)) {
@@ -61,8 +76,15 @@ fn check(group: &Group<'_>) {
     let names: Vec<_> = group.members.iter().map(|(_, service)| service.name).collect();
     let names = names.join(", ");
     let first = &group.first.container.name;
+    let shares_gpus = !group.shared_cards().is_empty();
+    let (shared, way_apart) = if shares_gpus {
+        ("a GPU", "give the services different GPUs with 'device_ids'")
+    } else {
+        ("data", "mount the data with ':ro' in both services")
+    };
+    let reason = if shares_gpus { shared } else { "data or a network" };
     let text = format!(
-        "these services share data or a network, so they run as one workload '{first}', and must listen on different ports"
+        "these services share {reason}, so they run as one workload '{first}', and must listen on different ports"
     );
     group.first.field.cx.note(&names, text);
     let mut listeners = BTreeMap::new();
@@ -76,8 +98,8 @@ fn check(group: &Group<'_>) {
         for port in listening(service) {
             if let Some(other) = listeners.insert(port, service.name).filter(|other| *other != service.name) {
                 service.field.refuse(format!(
-                    "{other} listens on port {port}, too. Services that share data run as one workload, so they can't \
-                     use the same port: change one of the ports, or mount the data with ':ro' in both services"
+                    "{other} listens on port {port}, too. Services that share {shared} run as one workload, so they can't \
+                     use the same port: change one of the ports, or {way_apart}"
                 ));
             }
         }

@@ -61,7 +61,7 @@ impl<'a> Service<'a> {
             environment,
             mounts,
             ports: ports::read(&field, top),
-            resources: resources::read(&field, gpus.count),
+            resources: resources::read(&field, gpus.count()),
             gpus,
             replicas: replicas(&field),
             restart,

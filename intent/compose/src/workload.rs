@@ -12,6 +12,7 @@ use rear_proto::{
 
 use crate::{
     amounts,
+    gpus::Card,
     groups::Group,
     names,
     order::{self, Role},
@@ -32,12 +33,14 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     let mut contents = Contents::default();
     let mut volumes = Volumes::default();
     let mut total = Resources::default();
+    let shared_cards = group.shared_cards();
     for (service, role) in order::roles(group, services) {
         let mut container = container(service, &mut volumes, &mut contents);
         if group.members.len() > 1 {
             let Resources { cpu, memory, gpu, .. } = service.resources.reserved;
             (container.cpu, container.memory) = (cpu, memory);
             container.gpus = u32::try_from(gpu.to_units()).unwrap_or(u32::MAX);
+            container.first_gpu = first_gpu(service, &shared_cards);
         }
         total = total.saturating_add(&service.resources.reserved);
         // A provider with this field also answers at Docker's name server.
@@ -57,6 +60,9 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
             Role::Main => pod.containers.push(container),
         }
     }
+    if !shared_cards.is_empty() {
+        total.gpu = Quantity::units(shared_cards.len() as u64);
+    }
     // The first process is then the pod's own, which collects orphans as Docker's init does.
     pod.share_processes = group.first.field.is_set("init");
     let volume_names = volumes.add_to(&mut pod);
@@ -67,6 +73,8 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     component.volume_names = volume_names;
     component.burstable =
         members().filter(|member| member.resources.is_burstable).map(|member| member.container.name.clone()).collect();
+    component.all_gpus =
+        members().filter(|member| member.gpus.is_all).map(|member| member.container.name.clone()).collect();
     let restarts = [Restart::Always, Restart::OnFailure, Restart::OnInterruption].into_iter();
     let mut wanted = restarts.filter(|restart| members().any(|service| service.restart == *restart));
     component.workload.restart = wanted.next().unwrap_or(Restart::Never);
@@ -89,6 +97,16 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
         component.workload.reach.retain(|host| host != NO_HOSTS);
     }
     (component, contents)
+}
+
+/// Returns the position of a service's first GPU among the `shared` ones of its pod.
+fn first_gpu(service: &Service<'_>, shared: &[&Card]) -> Option<u32> {
+    let own = &service.gpus.cards;
+    let first = shared.iter().position(|card| own.contains(card))?;
+    if !shared[first..].iter().take(own.len()).all(|card| own.contains(card)) {
+        service.field.refuse("services can only share GPUs with consecutive numbers: renumber 'device_ids'");
+    }
+    u32::try_from(first).ok()
 }
 
 fn container(service: &Service<'_>, volumes: &mut Volumes, contents: &mut Contents) -> Container {
@@ -127,7 +145,7 @@ fn read_pod_keys(service: &Service<'_>, pod: &mut Pod) {
     for group in field.list("group_add") {
         match group.text().map(str::parse) {
             Some(Ok(id)) => pod.groups.push(id),
-            Some(Err(_)) if service.gpus.count > 0 && matches!(group.text(), Some("video" | "render")) => {
+            Some(Err(_)) if service.gpus.count() > 0 && matches!(group.text(), Some("video" | "render")) => {
                 group.note("left out: the container can use its GPU without this group");
             }
             Some(Err(_)) => group.refuse("groups can't be added by name: use the numeric group id"),

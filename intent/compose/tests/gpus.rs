@@ -35,12 +35,32 @@ fn every_usual_form_becomes_a_request() {
 }
 
 #[test]
+fn services_share_the_cards_that_docker_would_give_to_both() {
+    let with = |gpus: &[&str]| {
+        let services = gpus.iter().zip('a'..).map(|(gpus, name)| format!("{name}: {{ image: a, gpus: {gpus} }}"));
+        sample(&format!("services: {{ {} }}", services.collect::<Vec<_>>().join(", ")))
+    };
+    let [first, second] = ["[{ device_ids: ['0'] }]", "[{ device_ids: ['1'] }]"];
+    assert_eq!(with(&[first, second]).runs().0.intent.workloads.len(), 2);
+
+    let app = with(&[second, "[{ count: 2 }]", "[{ count: 1 }]"]).runs();
+    assert_eq!(app.component("a").workload.resources.gpu.to_units(), 2);
+    assert_eq!(app.pod("a").divide_gpus(2), [1..2, 0..2, 0..1]);
+
+    let mut component = with(&["all", first]).runs().component("a").clone();
+    component.give_all_gpus(4);
+    assert_eq!(component.pod().unwrap().divide_gpus(4), [0..4, 0..1]);
+
+    with(&["[{ count: 3 }]", "[{ device_ids: ['0', '2'] }]"]).is_refused(&["consecutive"]);
+}
+
+#[test]
 fn settings_that_cannot_apply_are_reported() {
     web("ipc: host").runs().has_note("its own /dev/shm");
     web("environment: [NVIDIA_VISIBLE_DEVICES=all]").runs().has_note("doesn't request a GPU");
     web("devices: [/dev/kfd, /dev/snd], ipc: 'container:x'").is_refused(&["devices[1]", "ipc"]);
     web("gpus: [{ driver: habana }]").is_refused(&["GPUs of this vendor"]);
-    web("gpus: all").runs().has_note("as on a machine with one GPU");
+    web("gpus: all").runs().has_note("all GPUs of the largest suitable machine");
     sample("services: { a: { image: a, ipc: host }, b: { image: a, ipc: host } }")
         .is_refused(&["b: ipc: services cannot"]);
     web("gpus: all, cap_add: [SYS_PTRACE]").is_refused(&["SYS_PTRACE"]);

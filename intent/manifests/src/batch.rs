@@ -32,6 +32,8 @@ impl Batch {
         let each = number(spec.backoff_limit_per_index);
         let backoff_limit = number(spec.backoff_limit).or_else(|| each.is_none().then_some(RETRIES));
         let tasks = Tasks {
+            default_cpu: false,
+            default_memory: false,
             count,
             // Without a limit, the other indexes run on after any number of failures.
             max_failures: each.map(|_| number(spec.max_failed_indexes).unwrap_or(count)),

@@ -42,7 +42,7 @@ fn json_keeps_the_conditions() {
 #[test]
 fn gpus_that_a_workload_cannot_have_are_refused() {
     for (from, to, sentence) in [
-        ("gpu: 2", "gpu: 0.5", "must be a whole number"),
+        ("gpu: 2", "gpu: 0.5", "only the tasks of a job can share a GPU"),
         ("image: vllm", "wasm: ./a.wasm", "a WebAssembly component cannot use a GPU"),
         (", gpu: 2", "", "no workload has a GPU"),
         ("gpu-model=L4", "cpu>=2", "'cpu>=2' doesn't describe a GPU"),

@@ -43,6 +43,7 @@ pub mod stored;
 pub(crate) mod tools;
 mod transcript;
 mod unpacking;
+pub mod usage;
 mod values;
 
 use std::{ops::RangeInclusive, str::FromStr};

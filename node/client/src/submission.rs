@@ -26,7 +26,7 @@ mod rerun;
 pub use self::{
     document::Document,
     execution::{Submitted, Uploaded},
-    job::{Job, PackageChoice, Shell},
+    job::{Gpus, Job, PackageChoice, Shell},
     options::SubmitOptions,
     plan::{Plan, Preview},
     rerun::Rerun,

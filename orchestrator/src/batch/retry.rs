@@ -2,10 +2,11 @@
 
 use rear_proto::{Code, Refusal, workload::Status};
 
-use super::{evidence::Providers, slots::reset_slot, state::Batch};
+use super::{evidence::Providers, growth::Growth, slots::reset_slot, state::Batch};
 use crate::{
     context::Context,
     intent::Image,
+    job_providers::fit_to_gpus,
     messages::Repair,
     replica::{placer::Placer, set::ReplicaSet, state::SLOT_RETRIES},
 };
@@ -40,7 +41,8 @@ impl Batch {
             }
         }
 
-        self.table.retry();
+        self.table.retry(|_| true);
+        self.growth = Growth::Possible;
         self.providers = Providers::default();
         self.end = None;
         self.fetched = None;
@@ -77,7 +79,7 @@ impl Batch {
     fn repair(
         &mut self,
         set: &mut ReplicaSet,
-        Repair { input, commit, memory, time, storage, resumes, .. }: Repair,
+        Repair { input, commit, cpu, memory, gpu, time, storage, resumes, providers, .. }: Repair,
         has_ended: bool,
     ) -> Result<(), Refusal> {
         let mut intent = set.intent().clone();
@@ -106,18 +108,36 @@ impl Batch {
             worker.own_input = None;
         }
         for component in intent.workloads.iter_mut().filter(|component| component.tasks.is_some()) {
+            if let Some(tasks) = &mut component.tasks {
+                tasks.default_cpu &= cpu.is_none();
+                tasks.default_memory &= memory.is_none();
+            }
             let workload = &mut component.workload;
+            workload.resources.cpu = cpu.unwrap_or(workload.resources.cpu);
+            workload.resources.gpu = gpu.unwrap_or(workload.resources.gpu);
             workload.resources.memory = memory.unwrap_or(workload.resources.memory);
             workload.resources.storage = storage.unwrap_or(workload.resources.storage);
             workload.wall = time.or(workload.wall);
-            // The container of a manifest has a limit of its own.
-            if let Some(memory) = memory
-                && let Image::Pod(pod) = &mut workload.image
+            // The container of a manifest has limits of its own.
+            if let Image::Pod(pod) = &mut workload.image
                 && let [container] = &mut pod.containers[..]
-                && !container.memory.is_zero()
             {
-                container.memory = memory;
+                for (own, new) in [(&mut container.cpu, cpu), (&mut container.memory, memory)] {
+                    *own = new.filter(|_| !own.is_zero()).unwrap_or(*own);
+                }
+                // It then gets all GPUs of the workload.
+                if gpu.is_some() {
+                    container.gpus = 0;
+                }
             }
+        }
+        if let Some(gpu) = gpu {
+            if gpu.is_zero() {
+                intent.place.gpu = Default::default();
+            }
+            // The share of another part of a card has another size.
+            intent.reset_default_amounts();
+            fit_to_gpus(&mut intent, &providers);
         }
 
         if intent == *set.intent() {

@@ -207,7 +207,7 @@ impl Slot {
         !self.is_idle() || self.is_restored
     }
 
-    pub(super) fn takes_tasks(&self) -> bool {
+    pub(crate) fn takes_tasks(&self) -> bool {
         !self.is_retiring
             && !self.is_leaving
             && !self.is_out_of_time
@@ -236,6 +236,11 @@ impl Slot {
         self.is_out_of_time = false;
         self.is_leaving = false;
         self.collects_until = None;
+    }
+
+    pub(crate) const fn stop_collecting(&mut self) {
+        self.only_collects = false;
+        self.is_unsaved = true;
     }
 
     pub(crate) const fn collect_only(&mut self) {

@@ -29,8 +29,14 @@ const MAX_SEARCHES: usize = 8;
 const MAX_UNSTARTED: u32 = 3;
 
 impl Batch {
-    /// Gives tasks to the slots that have a place, and opens or closes other slots.
-    pub(super) fn run_slots(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
+    /// Gives tasks to the slots that have a place, and closes other slots or, if it `may_open` any, opens them.
+    pub(super) fn run_slots(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        placer: &mut Placer,
+        may_open: bool,
+    ) {
         self.leave_faulty(cx, set, placer);
         // Slots can only be deployed once this node has the accounts at the services that the intent uses.
         if set.replicas.accounts().is_some() {
@@ -43,7 +49,7 @@ impl Batch {
 
         // A slot that has just closed must be free of its worker before it opens again.
         self.free_lost_slots(cx, set);
-        self.open_slots(cx, set, placer);
+        self.open_slots(cx, set, placer, may_open);
 
         if set.replicas.slots().any(|index| set[index].is_running()) {
             if self.began.is_none() {
@@ -55,12 +61,13 @@ impl Batch {
     }
 
     /// Adjusts the number of slots that look for a place to the number of tasks that are left.
-    fn open_slots(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer) {
+    fn open_slots(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer, may_open: bool) {
         let open = set.replicas.slots().filter(|index| !set[*index].is_closed_slot()).count();
         let unended_tasks = self.table.left() as usize;
         // Tasks whose results only wait to be fetched need no slot.
         let finished_tasks: usize = set.replicas.iter().filter_map(Replica::slot).map(|slot| slot.finished.len()).sum();
-        let tasks_to_run = if self.deliveries.are_awaited() { 0 } else { unended_tasks.saturating_sub(finished_tasks) };
+        let is_paused = self.deliveries.are_awaited() || !may_open;
+        let tasks_to_run = if is_paused { 0 } else { unended_tasks.saturating_sub(finished_tasks) };
 
         let mut seeking: Vec<_> = set.replicas.slots().filter(|index| seeks_capacity(&set[*index])).collect();
         // Each preempting slot has room coming, so another slot may search meanwhile. Preempting slots only count if
@@ -74,7 +81,10 @@ impl Batch {
         let surplus = open.saturating_sub(tasks_to_run).max(waiting.saturating_sub(1));
         let is_queued = (placer.queue.is_in_line() && !seeking.is_empty()) || waiting > 0;
         let allowed_searches = if is_queued { 0 } else { set.replicas.placed_slots().clamp(1, MAX_SEARCHES) };
-        let wanted = tasks_to_run.saturating_sub(open).min(allowed_searches.saturating_sub(seeking.len()));
+        // A place that the job already has is filled first, whoever else is waiting.
+        let free_seats = set.free_seats();
+        let allowed = if free_seats > 0 { free_seats } else { allowed_searches.saturating_sub(seeking.len()) };
+        let wanted = tasks_to_run.saturating_sub(open).min(allowed);
 
         // Waiting slots close first, beginning with those that wait behind another intent and so have no retry timer.
         seeking.sort_by_key(|index| (!is_waiting(&set[*index]), !set[*index].is_held(), std::cmp::Reverse(*index)));
@@ -262,7 +272,9 @@ impl Batch {
 
         // A job waits for room in a library for as long as it would for capacity.
         let may_wait = reason.cause == Some(Cause::NoRoom) && !placer.queue.is_out_of_time(set, cx.now);
-        self.unstarted = if is_any_running || may_wait { 0 } else { self.unstarted + 1 };
+        // Of the slots in one place, only the last one counts.
+        let failed_places = u32::from(set.neighbours(index).len() == 1);
+        self.unstarted = if is_any_running || may_wait { 0 } else { self.unstarted + failed_places };
         if self.unstarted >= MAX_UNSTARTED {
             self.begin_stop(cx, set, reason.clone());
         }

@@ -11,7 +11,7 @@
 //! `slots.rs` opens and closes slots. `workers.rs` and `instances.rs` give them tasks, and `rows.rs` stores the job.
 //! `stopping.rs` ends a job early, and `retry.rs` resumes it. `waits.rs` and `providers.rs` deal with slots that make
 //! no progress. `lifetimes.rs` and `deliveries.rs` deal with the end of a batch system's allocations.
-//! `after.rs` holds a job back until earlier jobs have succeeded.
+//! `after.rs` holds a job back until earlier jobs have succeeded, and `growth.rs` gives tasks more memory.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{deliveries::Deliveries, evidence::Providers, spending::Spending};
+use super::{deliveries::Deliveries, evidence::Providers, growth::Growth, spending::Spending};
 use crate::{
     batch::tasks::TaskTable,
     context::{Context, TimerKind},
@@ -78,6 +78,7 @@ pub(crate) struct Batch {
     /// When the job's first slot ran.
     pub(super) began: Option<Time>,
     pub(super) providers: Providers,
+    pub(super) growth: Growth,
     /// Stored in the intent's row.
     pub(crate) spending: Spending,
     /// The reason why the job ends early. Set while the job collects its last results.
@@ -130,6 +131,7 @@ impl Batch {
             mean: None,
             began: None,
             providers: Providers::default(),
+            growth: Growth::default(),
             spending: Spending::default(),
             stopping: None,
             is_stopped_by_user: false,
@@ -182,8 +184,7 @@ impl Batch {
         }
 
         if let Some(limit) = self.limits.deadline
-            && let Some(began) = self.began
-            && now >= began + limit
+            && self.is_overdue(now)
         {
             let reason = Reason::new(Cause::TimeLimit, format!("exceeded its time limit of {limit}"));
             return Some(Status::Failed { reason });
@@ -195,6 +196,10 @@ impl Batch {
         }
         let why = self.exceeded_failure_limit()?;
         Some(self.failure_status(why))
+    }
+
+    pub(super) fn is_overdue(&self, now: Time) -> bool {
+        self.began.zip(self.limits.deadline).is_some_and(|(began, limit)| now >= began + limit)
     }
 
     /// Describes the limit on failures that the job has exceeded, if any.
@@ -267,9 +272,10 @@ impl Batch {
         let verdict =
             self.verdict(cx.now).filter(|status| *status == Status::Succeeded || !self.deliveries.are_awaited());
         match verdict {
+            Some(Status::Failed { .. }) if self.lacks_memory(cx.now) => self.prepare_growth(cx, set, placer),
             Some(Status::Failed { reason }) if has_tasks_left => self.begin_stop(cx, set, reason),
             Some(status) => self.end_job(cx, set, placer, status),
-            None if set.was_placed() && !set.intent().awaits_jobs() => self.run_slots(cx, set, placer),
+            None if set.was_placed() && !set.intent().awaits_jobs() => self.run_slots(cx, set, placer, true),
             None => {}
         }
     }
@@ -467,7 +473,8 @@ impl Batch {
     /// Returns the counts of the job.
     pub(crate) fn counts(&self, set: &ReplicaSet) -> TasksView {
         let running: Vec<_> = set.replicas.iter().filter_map(Replica::running_task).collect();
-        let failures = self.table.failures().take(LISTED_FAILURES);
+        let failures = self.table.failures().filter(|(_, cause)| !self.may_outgrow(*cause)).take(LISTED_FAILURES);
+        let growing = self.table.failures().filter(|(_, cause)| self.may_outgrow(*cause)).count();
         let workload = set.intent().job().map(|(component, _)| &component.workload);
 
         // Estimate the remaining time as if the current number of slots ran the remaining tasks in rounds.
@@ -484,7 +491,10 @@ impl Batch {
             count: self.table.count(),
             is_sweep: self.limits.is_sweep(),
             succeeded: self.table.succeeded(),
-            failed: self.table.failed(),
+            failed: self.table.failed().saturating_sub(u32::try_from(growing).unwrap_or(u32::MAX)),
+            resources: workload.map(|workload| workload.resources).unwrap_or_default(),
+            tasks_per_place: set.seats(),
+            has_default_share: self.limits.default_cpu || self.limits.default_memory,
             interruptions: self.interruptions,
             remaining,
             running,

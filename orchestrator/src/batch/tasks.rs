@@ -288,14 +288,16 @@ impl TaskTable {
         }
     }
 
-    /// Opens the failed tasks again, with all their retries.
-    pub(crate) fn retry(&mut self) {
-        for (task, _) in self.failures().collect::<Vec<_>>() {
+    /// Opens the tasks again that have failed for some causes, with all their retries. Returns their number.
+    pub(crate) fn retry(&mut self, is_meant: impl Fn(Cause) -> bool) -> u32 {
+        let failed_before = self.failed;
+        for (task, _) in self.failures().filter(|(_, cause)| is_meant(*cause)).collect::<Vec<_>>() {
             let trouble = self.change(task).troubles.entry(task).or_default();
             *trouble = Trouble { forgiven: trouble.failures, losses: 0, cause: None, ..*trouble };
             self.reopen(task);
+            self.failed -= 1;
         }
-        self.failed = 0;
+        failed_before - self.failed
     }
 
     /// Gives a task back the retries that a number of `failures` have used up. If the task had run out of retries, it
@@ -395,7 +397,7 @@ mod tests {
         assert!(!table.end(Attempt::first(0), None));
         assert!(!table.end(Attempt::first(4), None));
         assert_eq!((table.succeeded(), table.failed(), table.left()), (1, 1, 1));
-        table.retry();
+        table.retry(|_| true);
         assert_eq!((table.take(0, |_| false), table.attempt(2).number), (Some(2), 3));
     }
 

@@ -1,5 +1,7 @@
 //! Gives up slots for another intent whose turn it is. `manager/turns.rs` decides when a job must do so.
 
+use std::collections::BTreeSet;
+
 use kernel::NodeId;
 
 use super::{slot::Slot, state::Batch};
@@ -13,12 +15,15 @@ impl Batch {
 
     /// Returns whether the job can lend a slot to an intent of the same priority.
     pub(crate) fn can_lend(&self, set: &ReplicaSet) -> bool {
-        !self.has_lent && working_slots(set).nth(1).is_some()
+        let mut places = working_slots(set).map(|(index, _)| set[index].on());
+        let first = places.next();
+        !self.has_lent && places.any(|place| set.seats() == 1 || Some(place) != first)
     }
 
-    /// Closes slots after their current tasks, for another intent.
+    /// Closes slots after their current tasks, along with those that share their places.
     pub(crate) fn retire(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, slots: &[usize]) {
-        for index in slots {
+        let slots: BTreeSet<_> = slots.iter().flat_map(|index| set.neighbours(*index)).collect();
+        for index in &slots {
             let Some(slot) = set.slot(*index) else { continue };
             slot.is_retiring = true;
             slot.needs_plan = true;

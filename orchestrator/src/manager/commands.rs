@@ -234,7 +234,7 @@ impl Manager {
             UserCommand::NoteFetched => {
                 self.try_with(cx, id, |state, cx| state.job_parts().map(|(batch, set, _)| batch.note_fetched(cx, set)))
             }
-            UserCommand::RetryTasks(repair) => self.retry(cx, id, repair),
+            UserCommand::RetryTasks(repair) => self.retry(cx, id, *repair),
         };
         respond(ticket, id, result, cx);
     }

@@ -18,9 +18,10 @@ use crate::{
 
 impl Manager {
     /// Returns, for each queue, the first intent that needs a survey, and whether the queue has an intent that no
-    /// survey has reached yet.
+    /// survey has reached yet. The jobs that need more memory follow.
     pub fn intents_to_survey(&self) -> Vec<(IntentId, bool)> {
-        self.line.heads().into_iter().filter_map(|head| self.first_to_survey(head)).collect()
+        let waiting = self.line.heads().into_iter().filter_map(|head| self.first_to_survey(head));
+        waiting.chain(self.growing_jobs.iter().map(|id| (*id, true))).collect()
     }
 
     /// Returns the entry of [`intents_to_survey`](Self::intents_to_survey) for the queue of `head`.
@@ -70,6 +71,13 @@ impl Manager {
 
     /// Applies a survey of the providers to all intents in the same queue as intent `id`.
     pub(super) fn apply_survey(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
+        if self.growing_jobs.contains(&id) {
+            return self.with(cx, id, |state, cx| {
+                if let Some(batch) = &mut state.batch {
+                    batch.grow(cx, &mut state.set, providers);
+                }
+            });
+        }
         self.survey_jobs(cx, id, providers);
         self.survey_others(cx, id, providers);
 

@@ -74,7 +74,7 @@ fn slots_covering(job: &IntentState, runtime: &str, need: &Resources) -> Option<
         let site = job.set[slot].site();
         let (slots, sum) = by_machine.entry((node, site)).or_default();
         slots.push(slot);
-        *sum = sum.saturating_add(&workload.resources);
+        *sum = job.set.size_of_places(slots.iter().map(|slot| &job.set[*slot]));
 
         if also_runs(workload.runtime(), runtime) && sum.holds(need).is_ok() {
             return Some(SlotGroup { site, slots: slots.clone(), resources: *sum });
@@ -288,7 +288,7 @@ impl Manager {
         let mut donors = Donors::new();
         for (id, job) in self.known().filter(|(_, job)| self.is_ahead(state, job)) {
             for slot in working_slots_at(job, site) {
-                let size = job.set[slot].workload().resources;
+                let size = job.set.size_of_place(&job.set[slot]);
                 let frees_what_is_lacking = !size.min(&lack).is_zero();
                 if frees_what_is_lacking {
                     lack = lack.saturating_sub(&size);

@@ -42,8 +42,9 @@ impl Manager {
         for (id, job) in self.known() {
             let user = job.intent().user;
             let held = remaining.entry(user).or_insert_with(|| shares.of(user).placed);
-            for (slot, _) in working_slots(&job.set) {
-                let size = job.set[slot].workload().resources;
+            // The slots in a place leave together, so one stands for all.
+            for (slot, _) in working_slots(&job.set).filter(|(slot, _)| job.set.neighbours(*slot)[0] == *slot) {
+                let size = job.set.size_of_place(&job.set[slot]);
                 let others = held.saturating_sub(&size);
                 if held.holds(&size).is_ok() && shares.exceeded(user, &others, &size).is_some() {
                     *held = others;
@@ -114,7 +115,7 @@ fn least_need(workloads: &[Component]) -> Resources {
     for component in workloads {
         let replicas = if component.tasks.is_some() { component.replicas.min(1) } else { component.replicas };
         for _ in 0..replicas {
-            total = total.saturating_add(&component.workload.resources);
+            total = total.saturating_add(&component.need(component.workload.resources));
         }
     }
     total

@@ -2,7 +2,7 @@
 //!
 //! A *need* is a hash of an intent's requirements and its user. Intents with the same need wait in the same queue.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use kernel::{Key, Resources, Span};
 use manager_messages::Site;
@@ -100,6 +100,7 @@ pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
         || set.contract().is_some()
         || set[index].needed_data().is_some()
         || set[index].is_preempting()
+        || (set[index].is_slot() && set.free_seats() > 0)
 }
 
 /// Returns whether a replica may search without waiting for the intents ahead.
@@ -112,14 +113,10 @@ pub(super) fn is_urgent(set: &ReplicaSet, index: usize) -> bool {
 
 /// Returns the capacity that an intent lacks, or `None` if no replica needs a place.
 pub(crate) fn lacking(set: &ReplicaSet) -> Option<Lack> {
-    let workloads: Vec<_> =
-        set.replicas.iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload()).collect();
-    let largest = workloads
-        .iter()
-        .max_by_key(|workload| (workload.resources.gpu, workload.resources.cpu, workload.resources.memory))?;
-    let total =
-        workloads.iter().fold(Resources::default(), |total, workload| total.saturating_add(&workload.resources));
-    Some(Lack { runtime: largest.runtime(), largest: largest.resources, total })
+    let unplaced = || set.replicas.iter().filter(|replica| replica.needs_place());
+    let sizes = unplaced().map(|replica| (replica.workload().runtime(), set.size_of_place(replica)));
+    let (runtime, largest) = sizes.max_by_key(|(_, size)| (size.gpu, size.cpu, size.memory))?;
+    Some(Lack { runtime, largest, total: set.size_of_places(unplaced()) })
 }
 
 /// Returns the number of replicas that have a place.
@@ -129,11 +126,13 @@ pub(crate) fn placed(set: &ReplicaSet) -> usize {
 
 /// Returns the places that an intent will give up by itself.
 pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = PassingPlace> {
-    let passing = set.replicas.iter().filter(|replica| replica.policy().ends_by_itself() && replica.place().is_some());
-    passing.map(|replica| PassingPlace {
+    let mut seen = BTreeSet::new();
+    let mut passing: Vec<_> = set.replicas.iter().filter(|replica| replica.policy().ends_by_itself()).collect();
+    passing.retain(|replica| replica.place().is_some_and(|place| set.seats() == 1 || seen.insert(place.on)));
+    passing.into_iter().map(|replica| PassingPlace {
         site: replica.site(),
         runtime: replica.workload().runtime(),
-        resources: replica.workload().resources,
+        resources: set.size_of_place(replica),
     })
 }
 
@@ -143,8 +142,7 @@ pub(crate) fn sum(set: &ReplicaSet, counts: impl Fn(&Replica) -> bool) -> Resour
     if set.intent().within.is_some() {
         return Resources::default();
     }
-    let counted = set.replicas.iter().filter(|replica| !replica.is_service() && counts(replica));
-    counted.fold(Resources::default(), |sum, replica| sum.saturating_add(&replica.workload().resources))
+    set.size_of_places(set.replicas.iter().filter(|replica| !replica.is_service() && counts(replica)))
 }
 
 /// Returns the capacity that an intent adds to its user's share.
@@ -162,8 +160,11 @@ pub(crate) fn exceeded_limit(shares: &Shares, set: &ReplicaSet, index: usize) ->
 
     let searching = &set[index];
     let held_by_others = shares.beside(set.id(), user);
-    let held_by_siblings = sum(set, |replica| replica.may_get_capacity() && !must_fit_with(set, searching, replica));
-    let wanted = sum(set, |replica| must_fit_with(set, searching, replica) && !replica.is_collector());
+    let is_sibling = |replica: &Replica| replica.may_get_capacity() && !must_fit_with(set, searching, replica);
+    let is_wanted = |replica: &Replica| must_fit_with(set, searching, replica) && !replica.is_collector();
+    let held_by_siblings = sum(set, is_sibling);
+    // A slot that joins a shared place adds nothing.
+    let wanted = sum(set, |replica| is_sibling(replica) || is_wanted(replica)).saturating_sub(&held_by_siblings);
     shares.exceeded(user, &held_by_others.saturating_add(&held_by_siblings), &wanted)
 }
 

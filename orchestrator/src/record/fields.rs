@@ -42,6 +42,9 @@ pub(crate) struct Progress {
     pub(crate) times: StoredTimes,
     pub(crate) replicas: Vec<ReplicaRecord>,
     pub(crate) releases: Vec<ReleaseRecord>,
+    /// The places that slots share, each with the origin of the request that has got it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) shared_places: Vec<(Placement, Key)>,
     /// The earlier name that the first replica of a workload has kept, by workload.
     pub(crate) kept_names: BTreeMap<String, String>,
     /// The workload, the name and the local number of each port that several replicas serve.

@@ -19,6 +19,7 @@ use super::{
     old_copies::OldCopies,
     reasons::Reasons,
     releases::Releases,
+    shared_places::SharedPlaces,
     state::{Course, PhaseTimes, Replica, State},
     timeline::Timeline,
 };
@@ -73,6 +74,7 @@ pub(crate) struct ReplicaSet {
     pub(crate) replicas: Replicas,
     pub(crate) old_copies: OldCopies,
     pub(super) releases: Releases,
+    pub(crate) shared_places: SharedPlaces,
     pub(crate) custody: Custody,
     pub(crate) inventory: Inventory,
     pub(crate) reasons: Reasons,
@@ -144,6 +146,7 @@ impl ReplicaSet {
             replicas: Replicas::new(replicas),
             old_copies: OldCopies::default(),
             releases: Releases::default(),
+            shared_places: SharedPlaces::default(),
             custody: Custody::default(),
             inventory: Inventory::default(),
             reasons: Reasons::default(),

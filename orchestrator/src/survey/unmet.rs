@@ -151,6 +151,7 @@ fn describe(word: &str) -> String {
         Some(Ability::NoServers) => "run containers other than jobs and shells",
         Some(Ability::NoIsolation) => "keep services within their networks",
         Some(Ability::NoForeignComponents) => "run the WebAssembly of other domains",
+        Some(Ability::SharedGpus) => "let several containers share a GPU",
         Some(Ability::Udp) => "forward UDP ports",
         Some(Ability::LibraryImages) => "pull images from your library",
         Some(Ability::LibraryFiles) => "fetch files from your library",
@@ -199,6 +200,9 @@ fn remedy(word: &str, offer: &Flavour) -> &'static str {
         (Some(Ability::NoIsolation), _) => {
             "the cluster isn't known to enforce NetworkPolicies: ask its operator to run `tombolo doctor`, or use another \
              provider"
+        }
+        (Some(Ability::SharedGpus), true) => {
+            "it is a Kubernetes cluster: ask for whole GPUs, and give the services of a compose file different 'device_ids'"
         }
         (Some(Ability::Udp), true) => "ask the cluster's operator to run Tombolo inside the cluster",
         (_, true) => "it is a Kubernetes cluster: use a provider with Docker or Podman",

@@ -3,7 +3,7 @@
 use rear_proto::{
     Flavour, Kind,
     library::{self, Reference},
-    pod::{COMPOSE, VolumeSource},
+    pod::{COMPOSE, Pod, VolumeSource},
     selector::{Field, Filter, WordTest},
     tasks::WORKERS,
     workload::{CONTAINERS, Deployment, Program},
@@ -28,6 +28,8 @@ pub enum Ability {
     Workers,
     /// It knows the parts of pods that compose files need.
     Compose,
+    /// Several of its containers can use the same GPU.
+    SharedGpus,
     /// It is a cluster without storage for persistent volumes.
     NoVolumes,
     /// It is a cluster that refuses the containers that give volumes their first files, which run as root.
@@ -41,7 +43,7 @@ pub enum Ability {
 }
 
 impl Ability {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Containers,
         Self::Components,
         Self::LibraryImages,
@@ -51,6 +53,7 @@ impl Ability {
         Self::Udp,
         Self::Workers,
         Self::Compose,
+        Self::SharedGpus,
         Self::NoVolumes,
         Self::NoRoot,
         Self::NoServers,
@@ -59,11 +62,19 @@ impl Ability {
     ];
 
     /// What a machine with Apptainer can do, and what it lacks.
-    pub const OF_APPTAINER: [Self; 4] = [Self::LibraryImages, Self::LibraryFiles, Self::Workers, Self::NoServers];
+    pub const OF_APPTAINER: [Self; 5] =
+        [Self::LibraryImages, Self::LibraryFiles, Self::Workers, Self::SharedGpus, Self::NoServers];
 
     /// What a machine with Docker or Podman can do besides running containers.
-    pub const OF_ENGINES: [Self; 6] =
-        [Self::LibraryImages, Self::LibraryFiles, Self::AllPorts, Self::Udp, Self::Workers, Self::Compose];
+    pub const OF_ENGINES: [Self; 7] = [
+        Self::LibraryImages,
+        Self::LibraryFiles,
+        Self::AllPorts,
+        Self::Udp,
+        Self::Workers,
+        Self::Compose,
+        Self::SharedGpus,
+    ];
 
     /// Returns what a workload's program needs of a provider besides the [driver](Deployment::runtime).
     pub fn needed_by(workload: &Deployment) -> Vec<Self> {
@@ -81,6 +92,7 @@ impl Ability {
             has_files.then_some(Self::LibraryFiles),
             workload.has_worker().then_some(Self::Workers),
             workload.needs_compose().then_some(Self::Compose),
+            workload.pod().is_some_and(Pod::shares_gpus).then_some(Self::SharedGpus),
         ];
         needs.into_iter().flatten().collect()
     }
@@ -96,6 +108,7 @@ impl Ability {
             Self::Udp => "udp",
             Self::Workers => WORKERS,
             Self::Compose => COMPOSE,
+            Self::SharedGpus => "shared-gpus",
             Self::NoVolumes => "no-volumes",
             Self::NoRoot => "no-root",
             Self::NoServers => "no-servers",

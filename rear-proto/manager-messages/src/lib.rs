@@ -34,6 +34,7 @@ mod rear;
 mod replicas;
 mod usage;
 mod vfabric;
+pub mod withheld_gpus;
 
 pub use ability::Ability;
 pub use buying::{BoughtContract, FoundContract, OrderPlan, Outlook, Preferences, Reservation, SearchOptions, Site};

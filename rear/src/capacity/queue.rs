@@ -264,6 +264,9 @@ impl Queue {
         let slots = allocations.parts_of(&offered.id).filter(|part| part.is_slot && part.tenure.is_some());
         shown.slots = sum(slots.map(|slot| slot.resources));
 
+        if !terms.used_outside(offers, allocations, &offered).gpu.is_zero() {
+            manager_messages::withheld_gpus::announce(&mut offered.properties);
+        }
         offered.available = available;
         offered.lending = shown;
         terms.announce_retention(&mut offered);

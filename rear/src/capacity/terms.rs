@@ -246,7 +246,7 @@ impl Terms {
     }
 
     /// Returns whether outside programs use the GPU with this name.
-    pub(super) fn is_used_outside(&self, offers: &Offers, gpu: &String) -> bool {
+    pub(crate) fn is_used_outside(&self, offers: &Offers, gpu: &String) -> bool {
         offers
             .devices()
             .iter()

@@ -128,6 +128,11 @@ impl Manager {
         self.capacity.offers().listed().any(|(_, offer)| offer.devices(self.gpus()).contains(&device))
     }
 
+    /// Returns whether a GPU isn't lent because programs outside Tombolo are using it, or did a moment ago.
+    pub fn withholds_gpu(&self, device: &Device) -> bool {
+        self.lending().notice.is_some() && self.capacity.terms().is_used_outside(self.capacity.offers(), &device.name)
+    }
+
     /// Returns the offers that have more GPUs than this machine can supply. Other nodes see these offers with fewer
     /// GPUs.
     pub fn gpu_shortages(&self) -> impl Iterator<Item = (&Offer, GpuShortage)> {

@@ -57,6 +57,7 @@ mod leftovers;
 mod listing;
 mod memory_kills;
 pub mod messages;
+pub mod meter;
 mod originals;
 mod parcel;
 mod pause;
@@ -174,6 +175,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
     };
     let shared = Arc::new(runner::take_over(settings)?);
     if is_contained {
+        meter::watch_gpus();
         signals::listen(&shared)?;
     }
     if is_unmanaged {

@@ -169,6 +169,10 @@ pub struct Details {
     /// The most bytes of memory that its container has used, without the page cache.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peak_memory: Option<u64>,
+    pub used: crate::meter::Use,
+    /// The kind of its GPUs, if it has had any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub card: Option<rear_proto::tasks::Card>,
     /// What has differed from a local run, as sentences for the user. Many tasks may have the same ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
@@ -192,7 +196,7 @@ impl Details {
         let replacements = std::env::var(REPLACEMENTS_VARIABLE).ok().and_then(|number| number.parse().ok());
         let digests = std::env::var(IMAGE_VARIABLE).unwrap_or_default();
         let image = digests.split_whitespace().next().map(str::to_owned);
-        Self { replacements: replacements.unwrap_or(0), image, ..Self::default() }
+        Self { replacements: replacements.unwrap_or(0), image, card: crate::meter::card(), ..Self::default() }
     }
 }
 

@@ -38,6 +38,7 @@ use crate::{
     family::{Family, KILL_TIMEOUT, OpenFiles, Others, names},
     leftovers::{EXIT_GRACE, Leftovers},
     memory_kills::{Kill, KillWatch},
+    meter::{Meter, Use},
     pause::Pause,
     program::own_command,
     reaping, unmanaged,
@@ -102,6 +103,7 @@ pub(crate) struct Ended {
     /// Whether some of them couldn't be killed.
     pub(crate) has_survivors: bool,
     pub(crate) peak_memory: Option<u64>,
+    pub(crate) used: Use,
     /// `None` unless the worker has stopped it: an error or a crash may have come in the middle of any write.
     pub(crate) cut: Option<Cut>,
     pub(crate) has_resumed: bool,
@@ -177,6 +179,7 @@ impl Process<'_> {
         self.folder.map(|folder| command.current_dir(folder));
         reaping::reap_orphans();
         let others = self.owns_daemons.then(Others::now).flatten();
+        let meter = Meter::start();
         let kills = KillWatch::new(Path::new("/sys/fs/cgroup"));
         let stdin = self.stdin.map(File::open).transpose()?.map_or_else(Stdio::null, Stdio::from);
         let spawned = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0).spawn();
@@ -195,7 +198,7 @@ impl Process<'_> {
         let pipes = [child.stdout.take().map(OwnedFd::from), child.stderr.take().map(OwnedFd::from)];
         let family = Family { leader: pid, others };
         let ended = self.supervise(&family, pipes.map(|pipe| pipe.map(File::from)), kills)?;
-        Ok(Ended { family: Some(family), ..ended })
+        Ok(Ended { family: Some(family), used: meter.read(), ..ended })
     }
 
     /// Returns whether the program holds the user's terminal. She then sees it herself if one of her commands runs out of memory.
@@ -297,6 +300,7 @@ impl Process<'_> {
             family: None,
             has_survivors,
             peak_memory,
+            used: Use::default(),
             cut: is_orderly.then_some(watched.cut),
             notes,
         })

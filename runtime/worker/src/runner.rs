@@ -355,6 +355,7 @@ impl Runner<'_> {
             is_incomplete: false,
             checkpoint: last.checkpoint,
             peak_memory: ended.peak_memory,
+            used: ended.used,
             notes: skipped
                 .into_iter()
                 .chain(ended.notes.iter().chain(&last.notes).cloned())

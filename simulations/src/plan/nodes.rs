@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use discovery::config::Expose;
 use kernel::{Quantity, Resource, Resources, Rng, Span};
+use orchestrator::intent::Ability;
 use rear::offer::Offer;
 use rear_proto::{
     Currency, Kind, Money, Period, Policies, Price, Properties,
@@ -96,8 +97,10 @@ fn offer(scenario: &Scenario, of: &DomainSpec, rng: &mut Rng) -> Offer {
         offer.base.storage = Quantity::bytes(STORAGE);
         if let Kind::K8Slice(slice) = &mut offer.kind {
             slice.runtimes.extend(runtimes);
+            slice.runtimes.extend((of.gpus > 0).then(|| Ability::SharedGpus.word().to_owned()));
         }
     }
+    offer.base.gpu = Quantity::units(of.gpus.into());
     offer
 }
 

@@ -58,6 +58,7 @@ impl TaskLoad {
             workload.ports.clear();
             workload.restart = if self.once { Restart::Never } else { Restart::OnFailure };
             workload.retries = Some(self.retries);
+            workload.resources.gpu = self.gpu;
             if self.worker {
                 let name = "task".to_owned();
                 let image = "task:1".to_owned();

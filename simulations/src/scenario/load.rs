@@ -130,6 +130,8 @@ pub struct TaskLoad {
     pub once: bool,
     /// The priority of the job in the line of its node.
     pub priority: Priority,
+    /// The GPUs of each task, or its part of one.
+    pub gpu: Quantity,
 }
 
 impl Default for TaskLoad {
@@ -143,6 +145,7 @@ impl Default for TaskLoad {
             worker: true,
             once: false,
             priority: Priority::Normal,
+            gpu: Quantity::ZERO,
         }
     }
 }

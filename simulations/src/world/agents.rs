@@ -140,6 +140,11 @@ impl World {
         let mut config = self.plan.domains[plan.domain as usize].config.clone();
         // Assigned, not cloned into the existing list: that would allocate spare capacity.
         config.rear.offers = plan.offers.clone();
+        let gpus: u64 = plan.offers.iter().map(|offer| offer.base.gpu.to_units()).sum();
+        if gpus > 0 {
+            let card = |number| rear_proto::gpu::Device { name: format!("card-{number}"), ..Default::default() };
+            config.rear.gpus = Some((0..gpus).map(card).collect());
+        }
         if let Some(lending) = self.lending.get(&node) {
             config.rear.lending = lending.clone();
         }

@@ -4,11 +4,7 @@ use std::{cell::RefCell, collections::BTreeSet, rc::Rc};
 
 use agent::Command;
 use kernel::{Rng, Span};
-use orchestrator::{
-    Phase,
-    messages::{Repair, UserCommand},
-    view::TasksView,
-};
+use orchestrator::{Phase, messages::UserCommand, view::TasksView};
 use rear_proto::Table;
 use simulations::{
     audit::Auditor,
@@ -165,7 +161,7 @@ fn run_chain(seed: u64) {
             let victim = if rng.below(2) == 0 { BORROWER } else { rng.below(3) as NodeNo };
             world.crash(victim, if rng.below(3) == 0 { CrashKind::Unseen } else { CrashKind::Seen });
         } else if let Some((job, _)) = phases.iter().find(|(_, phase)| *phase == Some(Phase::Failed)) {
-            world.command(BORROWER, Command::Control(*job, UserCommand::RetryTasks(Repair::default()).into()));
+            world.command(BORROWER, Command::Control(*job, UserCommand::RetryTasks(Box::default()).into()));
         }
     }
     world.fail("the last job has not succeeded")
@@ -235,7 +231,7 @@ fn stopped_job_collects_its_running_tasks_although_its_node_crashes() {
             world.crash(BORROWER, CrashKind::Seen);
             let tasks = ended_within(&mut world, Span::secs(30));
             assert_eq!((tasks.succeeded, tasks.failed, tasks_with_output(&world)), (0, 0, 6));
-            world.command(BORROWER, Command::Control(id(1), UserCommand::RetryTasks(Repair::default()).into()));
+            world.command(BORROWER, Command::Control(id(1), UserCommand::RetryTasks(Box::default()).into()));
             world.run(Span::secs(1));
             assert_eq!(ended_within(&mut world, Span::secs(200)).succeeded, 8);
             check_quiet(&mut world);

@@ -6,15 +6,17 @@ use daemon_schema::{JobRecord, TaskResult};
 
 use super::{Redaction, record::recorded_values};
 
-/// The start of every table. The column `input` follows, and then one for each named list of values.
+/// The start of every table. The column `input` follows, then one for each named list of values, and then [`USAGE`].
 pub const HEADER: &str = "task\tvalue\texit\tprovider\tstart\tseconds\tpeak_memory\tinterruptions\tnotes";
 const INPUT: &str = "input";
+/// The last columns.
+const USAGE: [&str; 2] = ["cpu_seconds", "peak_gpu_memory"];
 
 /// The latest result of each task.
 #[derive(Debug, Default)]
 pub struct Table {
-    /// The fields of [`HEADER`], and the version of the input.
-    lines: BTreeMap<u32, (String, u32)>,
+    /// The fields of [`HEADER`], the version of the input, and the fields of [`USAGE`].
+    lines: BTreeMap<u32, (String, u32, String)>,
     /// The interrupted runs of each task.
     interruptions: BTreeMap<u32, BTreeSet<u64>>,
 }
@@ -30,37 +32,43 @@ impl Table {
 
     pub fn add(&mut self, result: &TaskResult, provider: &str) {
         let interruptions = self.interruptions.get(&result.task).map_or(0, BTreeSet::len);
-        self.lines.insert(result.task, (line(result, provider, interruptions), result.input));
+        let cpu = result.cpu_ms.map(seconds).unwrap_or_default();
+        let gpu = result.peak_gpu_memory.map(|bytes| bytes.to_string()).unwrap_or_default();
+        self.lines.insert(result.task, (line(result, provider, interruptions), result.input, format!("{cpu}\t{gpu}")));
     }
 
     /// Returns the file. Other tasks keep their lines from the `old` one, since their folders are still there.
     pub fn text(&self, old: &str, record: Option<&JobRecord>) -> String {
         let mut header: Vec<_> = HEADER.split('\t').chain([INPUT]).map(str::to_owned).collect();
         let mut lines = BTreeMap::new();
+        let has_usage = old.lines().next().is_some_and(|header| header.ends_with(&USAGE.join("\t")));
         for line in old.lines() {
             let fields: Vec<_> = line.split('\t').chain(std::iter::repeat("")).take(header.len()).collect();
+            let usage = line.rmatch_indices('\t').nth(1).filter(|_| has_usage).map_or("\t", |(at, _)| &line[at + 1..]);
             if let Ok(task) = fields[0].parse::<u32>() {
-                lines.insert(task, fields.join("\t"));
+                lines.insert(task, (fields.join("\t"), usage));
             }
         }
         // Nothing has counted the inputs of a job whose record lists none.
         let is_counted = record.is_some_and(|record| !record.status.inputs.is_empty());
-        for (task, (line, input)) in &self.lines {
-            lines.insert(*task, if is_counted { format!("{line}\t{input}") } else { format!("{line}\t") });
+        for (task, (line, input, usage)) in &self.lines {
+            lines.insert(*task, (if is_counted { format!("{line}\t{input}") } else { format!("{line}\t") }, usage));
         }
 
         let values = record.map(|record| recorded_values(&record.status)).unwrap_or_default();
         for name in values.lists.iter().filter_map(|list| list.name.as_ref()) {
             // A reader that finds columns by their names would lose the earlier one.
-            header.push(if header.contains(name) { format!("{{{name}}}") } else { field(name) });
+            let is_taken = header.contains(name) || USAGE.contains(&name.as_str());
+            header.push(if is_taken { format!("{{{name}}}") } else { field(name) });
         }
+        header.extend(USAGE.map(str::to_owned));
         let mut text = header.join("\t") + "\n";
-        for (task, line) in lines {
+        for (task, (line, usage)) in lines {
             let own = values.of(task);
             let line = if own.is_empty() { line } else { with_value(&line, &own) };
             let named = own.into_iter().filter(|(name, _)| name.is_some());
             text += &named.fold(line, |line, (_, value)| line + "\t" + &field(value));
-            text.push('\n');
+            text += &format!("\t{usage}\n");
         }
         text
     }
@@ -87,10 +95,14 @@ fn line(result: &TaskResult, provider: &str, interruptions: usize) -> String {
         .and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok())
         .unwrap_or_default();
     let provider = field(provider);
-    let seconds = format!("{}.{:03}", duration_ms / 1000, duration_ms % 1000);
+    let seconds = seconds(*duration_ms);
     let memory = result.peak_memory.map(|bytes| bytes.to_string()).unwrap_or_default();
     let notes = field(&redaction.text(&result.notes.join("; ")));
     format!("{task}\t{value}\t{exit}\t{provider}\t{start:.0}\t{seconds}\t{memory}\t{interruptions}\t{notes}")
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{}.{:03}", ms / 1000, ms % 1000)
 }
 
 /// Returns text as a field that spreadsheets and CSV readers take for text. Most values need no change.

@@ -27,6 +27,8 @@ use crate::{
 const MAX_WAITING: usize = 4;
 /// Limit for the names whose last Undeploy is remembered; the oldest is forgotten first.
 const MAX_UNDEPLOYED: usize = 64;
+/// Limit for the ended workers that don't count as pods: more than ever share a GPU.
+const MAX_ENDED_WORKERS: usize = 64;
 
 /// A hosted allocation: its user and its workloads.
 #[derive(Debug)]
@@ -217,9 +219,22 @@ impl HostedAllocation {
         }
     }
 
-    /// Returns all workloads on the allocation, except the one with this name.
-    pub(crate) fn others<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Deployment> {
-        self.workloads.iter().filter(move |(other, _)| *other != name).map(|(_, hosted)| &*hosted.workload)
+    /// Returns the workloads that take room beside a new one, and the storage of the others.
+    ///
+    /// Slots that have shared a GPU hand over their results one after another, under a contract that is too small for all
+    /// of them. So beside a worker, the workers that have ended only take their storage.
+    pub(crate) fn beside(&self, new: &Deployment) -> (Vec<&Deployment>, Resources) {
+        let may_skip = new.has_worker() && self.workloads.len() < MAX_ENDED_WORKERS;
+        let mut others = Vec::new();
+        let mut skipped = Resources::default();
+        for hosted in self.workloads.values() {
+            if may_skip && hosted.workload.has_worker() && hosted.log.is_closed() {
+                skipped.storage = skipped.storage.saturating_add(hosted.workload.resources.storage);
+            } else {
+                others.push(&*hosted.workload);
+            }
+        }
+        (others, skipped)
     }
 
     /// Notes the version of an Undeploy, so that a Deploy that it has overtaken can be refused.

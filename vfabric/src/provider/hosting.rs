@@ -188,7 +188,8 @@ impl Provider {
             self.store_instance(cx, instance);
             self.read_last_lines_here(cx, instance);
         }
-        if is_idle {
+        // Other slots may share the allocation.
+        if is_idle && self.workloads_on(instance.allocation).all(|(_, other)| other.log.is_closed()) {
             cx.emit(Effect::Rear(ToRear::Idle { allocation: instance.allocation }));
         }
         self.report_slot(cx, instance);

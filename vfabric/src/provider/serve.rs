@@ -265,9 +265,9 @@ impl Provider {
                 Resources { cpu: COLLECTOR_CPU, memory: COLLECTOR_MEMORY, pods: Quantity::units(1), ..partition };
         }
 
-        let free = partition.saturating_sub(&leftover_data);
-        let others = hosted_allocation.others(&name);
-        if let Err(refusal) = check::fits(&workload, others, &free, self.config.workloads_per_contract) {
+        let (others, results) = hosted_allocation.beside(&workload);
+        let free = partition.saturating_sub(&leftover_data).saturating_sub(&results);
+        if let Err(refusal) = check::fits(&workload, others.into_iter(), &free, self.config.workloads_per_contract) {
             // If another workload is stopping, its room will soon be free, so a retry is worthwhile.
             if hosted_allocation.workloads.values().any(|hosted| hosted.stopping.is_some()) {
                 return Err(refusal.retry_after(retry_pause));

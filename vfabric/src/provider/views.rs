@@ -65,6 +65,12 @@ impl Provider {
         self.config.runtimes.iter().any(|known| known == runtime)
     }
 
+    /// Returns the workloads that may have processes, including those that are stopping.
+    pub fn unended(&self) -> impl Iterator<Item = (Instance, &Deployment)> {
+        let unended = self.hosted_workloads().filter(|(_, hosted)| !hosted.log.is_closed());
+        unended.map(|(instance, hosted)| (instance, &*hosted.workload))
+    }
+
     /// Returns the contract under which a local instance runs; `None` if it is one of this node's own.
     pub fn contract_of(&self, instance: &Instance) -> Option<ContractId> {
         self.hosted_allocations.get(&instance.allocation)?.contract()

@@ -7,7 +7,7 @@ use daemon_http::problem::Problem;
 use kernel::Digest;
 use orchestrator::{
     intent::{DataRules, Image, Intent, LocalBuild},
-    job_providers::{asks_for_hosts, require_allowed_hosts},
+    job_providers::{asks_for_hosts, depends_on_gpus, fit_to_gpus, require_allowed_hosts},
     parse,
 };
 use rear_proto::library::Reference;
@@ -59,6 +59,9 @@ pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
     }
     if asks_for_hosts(intent) {
         require_allowed_hosts(intent, &super::survey::take(state).await?);
+    }
+    if depends_on_gpus(intent) {
+        fit_to_gpus(intent, &super::survey::current(state).await?);
     }
     for build in Vec::from_iter(intent.local_builds()) {
         keep_build(state, &build).await;

@@ -39,6 +39,13 @@ pub(crate) async fn take(state: &State) -> Result<Vec<Provider>, Problem> {
     known(state).await
 }
 
+/// Returns all providers, with the offers that have arrived in time.
+pub(crate) async fn current(state: &State) -> Result<Vec<Provider>, Problem> {
+    // After a failure, the known offers will do.
+    let _ = timeout(SURVEY_TIMEOUT, ask(state)).await;
+    known(state).await
+}
+
 /// Returns all providers, with the offers that this node already knows.
 pub(crate) async fn known(state: &State) -> Result<Vec<Provider>, Problem> {
     let reported = reported_terms(state).await;

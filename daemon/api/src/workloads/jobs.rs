@@ -105,7 +105,7 @@ impl Input<RetryBody> for Changes {
 pub(crate) async fn retry(
     state: State,
     Path(id): Path<String>,
-    Changes(RetryBody { input, commit, memory, time, storage, from_start, resume, logins, shares_logins }): Changes,
+    Changes(RetryBody { input, commit, cpu, memory, gpu, time, storage, from_start, resume, logins, shares_logins }): Changes,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &id).await?;
     if let Ok(jobs) = jobs(&state) {
@@ -115,16 +115,20 @@ pub(crate) async fn retry(
         return Err(Refusal::new(Code::Closed, "a running job can't start over: run 'tombolo job stop' first").into());
     }
     let input = retry_input(&state, id, input).await?;
+    let providers = if gpu.is_some() { crate::submission::survey::current(&state).await? } else { Vec::new() };
     let repair = Repair {
         input,
         commit,
+        cpu,
         memory,
+        gpu,
+        providers,
         time,
         storage,
         resumes: resume,
         logins: logins.map(|bundle| (bundle, shares_logins)),
     };
-    state.0.agent.command(Command::Control(id, UserCommand::RetryTasks(repair).into())).await?;
+    state.0.agent.command(Command::Control(id, UserCommand::RetryTasks(Box::new(repair)).into())).await?;
     // A refused retry must keep them. No slot reads them before its container has started.
     if from_start {
         let jobs = jobs(&state)?;

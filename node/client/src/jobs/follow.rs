@@ -17,7 +17,7 @@ use std::{
 
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use daemon_schema::{Checkpoint, FetchedBody, Intent, ResultArchive, Results, TaskResult, Tasks};
+use daemon_schema::{Checkpoint, FetchedBody, Intent, ResultArchive, Results, TaskResult, TaskUsage, Tasks};
 use layout::Destinations;
 use system::clock::Stopwatch;
 use tokio::task::block_in_place;
@@ -140,6 +140,8 @@ pub struct Follower<V> {
     pub plan: Follow,
     pub job: Intent,
     pub view: V,
+    /// The most that any task that has succeeded has used.
+    pub most_used: TaskUsage,
     client: PatientClient,
     /// The task whose output is printed live.
     single: Option<u32>,
@@ -206,6 +208,7 @@ impl<V: View> Follower<V> {
             .or((tasks.count == 1).then_some(1))
             .filter(|_| plan.prints && !view.takes_results());
         Ok(Self {
+            most_used: TaskUsage::default(),
             single,
             last: None,
 
@@ -452,7 +455,10 @@ impl<V: View> Follower<V> {
         if may_lack_output && (prints || is_new && writes && is_sweep) {
             self.note_partial_output();
         }
-        self.succeeded.extend((!has_failed).then_some(result.task));
+        if !has_failed {
+            self.succeeded.insert(result.task);
+            self.most_used = self.most_used.most(result.usage());
+        }
         if has_failed || self.plan.keep_order {
             self.held.insert(result.task, (result, later));
         } else {

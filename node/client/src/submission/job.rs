@@ -75,9 +75,11 @@ pub struct Job {
     pub retries: u32,
     pub max_failures: Option<u32>,
 
-    pub cpu: Quantity,
-    pub memory: Quantity,
-    pub gpus: u16,
+    /// The default is one core, or the share that comes with a GPU.
+    pub cpu: Option<Quantity>,
+    /// The default doubles if a task runs out of it.
+    pub memory: Option<Quantity>,
+    pub gpus: Gpus,
     /// The default grows with the input.
     pub disk: Option<Quantity>,
     pub time: Option<Span>,
@@ -90,6 +92,25 @@ pub struct Job {
     pub priority: Priority,
     pub wait: Option<Span>,
     pub away: Option<Span>,
+}
+
+/// The GPUs that a container asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Gpus {
+    /// A whole number, or a part of one.
+    Amount(Quantity),
+    /// All that its machine has.
+    All,
+}
+
+impl Gpus {
+    /// Returns the amount until the node has looked at the providers.
+    pub const fn least(self) -> Quantity {
+        match self {
+            Self::Amount(amount) => amount,
+            Self::All => Quantity::units(1),
+        }
+    }
 }
 
 /// The packages that a job gets.
@@ -135,9 +156,9 @@ impl Job {
             at_once: DEFAULT_SLOTS,
             retries: 0,
             max_failures: None,
-            cpu: TASK_CPU,
-            memory: TASK_MEMORY,
-            gpus: 0,
+            cpu: None,
+            memory: None,
+            gpus: Gpus::Amount(Quantity::ZERO),
             disk: None,
             time: None,
             reach: Vec::new(),
@@ -238,9 +259,9 @@ impl Job {
 
     fn workload(&self, name: &str, image: Image) -> Workload {
         let resources = Resources {
-            cpu: self.cpu,
-            memory: self.memory,
-            gpu: Quantity::units(self.gpus.into()),
+            cpu: self.cpu.unwrap_or(TASK_CPU),
+            memory: self.memory.unwrap_or(TASK_MEMORY),
+            gpu: self.gpus.least(),
             storage: self.disk.unwrap_or_default(),
             ..Resources::default()
         };
@@ -296,7 +317,14 @@ impl Job {
             after,
             ..Worker::default()
         });
-        let mut tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };
+        let mut tasks = Tasks {
+            count,
+            max_failures: self.max_failures,
+            default_cpu: self.cpu.is_none(),
+            default_memory: self.memory.is_none(),
+            worker,
+            ..Tasks::default()
+        };
         if self.tasks.is_some() {
             tasks.make_sweep(count);
         }
@@ -307,13 +335,17 @@ impl Job {
             self.at_once
         };
         let local = self.ports.iter().filter_map(|(port, local)| Some((port.name.clone(), (*local)?))).collect();
+        let all_gpus = Vec::from_iter((self.gpus == Gpus::All).then(|| name.to_owned()));
         Intent {
             place: self.place.clone(),
             ceiling: self.max_price,
             wait: self.wait,
             priority: self.priority,
             away: self.away,
-            ..Intent::new(name, vec![Component { tasks: Some(tasks), local, ..Component::new(workload, slots) }])
+            ..Intent::new(
+                name,
+                vec![Component { tasks: Some(tasks), local, all_gpus, ..Component::new(workload, slots) }],
+            )
         }
     }
 }

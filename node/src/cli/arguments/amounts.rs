@@ -1,12 +1,14 @@
 //! Reads amounts of resources for all commands, and refuses those that can't have been meant.
 
-use std::sync::Once;
-
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use client::submission::Gpus;
 use daemon::api::schema::AmountsBody;
 use kernel::{Quantity, Resource};
-use rear_proto::{gpu::is_whole, operator::Quota};
+use rear_proto::{
+    gpu::{cards, is_whole},
+    operator::Quota,
+};
 
 use crate::{exit::WrongUsage, terminal};
 
@@ -102,15 +104,28 @@ pub(crate) fn few_bytes(text: &str) -> anyhow::Result<Quantity> {
     size(text, 1000)
 }
 
-/// Reads the GPUs of a workload. Docker's `all` means one, as in a compose file: each GPU has to be reserved.
-pub(crate) fn gpus(text: &str) -> anyhow::Result<u16> {
+/// Reads the GPUs of a replica: a whole number, or Docker's `all`.
+pub(crate) fn gpus(text: &str) -> anyhow::Result<Gpus> {
     if text == "all" {
-        // Wrong arguments are parsed several times, in search of advice.
-        static NOTE: Once = Once::new();
-        NOTE.call_once(|| terminal::eprint_line("note: 'all' asks for one GPU: write a number to get more"));
-        return Ok(1);
+        return Ok(Gpus::All);
     }
-    count(text, "GPUs")?.to_units().try_into().ok().context("no machine has that many GPUs")
+    let count = number(text, "GPUs")?;
+    ensure!(is_whole(count), "only the tasks of `job run` can share a GPU: write {}", cards(count));
+    Ok(Gpus::Amount(count))
+}
+
+/// Reads the GPUs of a task, which may also be a part of one.
+pub(crate) fn gpus_of_task(text: &str) -> anyhow::Result<Gpus> {
+    if text == "all" { Ok(Gpus::All) } else { gpu_amount(text).map(Gpus::Amount) }
+}
+
+/// Reads `2`, `0.25` or `1/4`.
+pub(crate) fn gpu_amount(text: &str) -> anyhow::Result<Quantity> {
+    let part = text.strip_prefix("1/").and_then(|parts| Quantity::units(1).nanos().checked_div(parts.parse().ok()?));
+    let amount = part.and_then(Quantity::from_nanos).map_or_else(|| number(text, "GPUs"), Ok)?;
+    let below = amount.to_units();
+    ensure!(is_whole(amount) || below == 0, "only a single GPU can be shared: write {below} or {}", below + 1);
+    Ok(amount)
 }
 
 /// Reads the accelerators of a reservation, which an offer may sell in fractions.

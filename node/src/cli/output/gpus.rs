@@ -1,6 +1,6 @@
 //! Lines about GPUs, for `init`, `status`, tables of offers and `intents show`.
 
-use daemon::api::schema::{Flavour, Gpu, GpuReadings};
+use daemon::api::schema::{Flavour, Gpu, GpuReadings, GpuState};
 use kernel::Quantity;
 use rear_proto::gpu::{self, Description};
 
@@ -24,6 +24,9 @@ pub(crate) fn own((number, gpu): (usize, &Gpu)) -> String {
     let state = match (&gpu.fault, &gpu.allocation) {
         (Some(fault), _) => format!("faulty ({})", fault.cell()),
         (None, Some(allocation)) => format!("allocation {}", short_id(allocation)),
+        (None, None) if gpu.state == GpuState::Withheld => {
+            "not lent, because programs outside Tombolo have used it in the last five minutes".to_owned()
+        }
         (None, None) => gpu.state.cell().replace('-', " "),
     };
     format!("gpu {number}: {}; {state}", readings(&gpu.readings))

@@ -100,6 +100,20 @@ fn survey_tells_an_owner_that_preemption_would_not_free_the_storage() {
 }
 
 #[test]
+fn survey_says_that_the_owner_is_using_the_card() {
+    let mut intent = job("out: results");
+    intent.workloads[0].workload.resources.gpu = Quantity::units(1);
+    let mut harness = queued(intent);
+    let mut provider = offering("oci tasks", 4, 4, None);
+    let flavour = &mut provider.offers[0].flavour;
+    flavour.base.gpu = Quantity::units(1);
+    manager_messages::withheld_gpus::announce(&mut flavour.properties);
+    survey(&mut harness, &[provider]);
+    let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
+    assert!(problem.starts_with("the owner of ben is using its GPU"), "{problem}");
+}
+
+#[test]
 fn survey_gives_every_job_in_the_queue_the_true_reason() {
     let mut harness = queued(job("out: results"));
     let id = IntentId([99; 16]);

@@ -7,6 +7,8 @@ mod keeping;
 mod notices;
 mod providers;
 mod retry;
+mod sharing;
+mod sizes;
 mod stopping;
 mod waits;
 
@@ -269,7 +271,7 @@ fn retry_after_a_restart_runs_only_the_failed_tasks() {
     (1..=3).for_each(|task| batch.end(0, (task, 1), i32::from(task == 2)));
     batch.harness.restart();
     assert_eq!((batch.harness.view().phase, batch.counts()), (Phase::Failed, (2, 1)));
-    batch.control(UserCommand::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Box::default()));
     batch.connect(1);
     assert_eq!(batch.plan(1), [2]);
     // The old failure is no failure of the new attempt.

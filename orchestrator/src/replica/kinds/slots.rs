@@ -113,8 +113,13 @@ impl Replicas {
     /// admits a few collectors at a time.
     pub(in crate::replica) fn is_behind_collector(&self, index: usize) -> bool {
         let Some(results) = self[index].uncollected_results() else { return false };
-        let collectors = self.iter().filter(|replica| replica.is_collector());
-        collectors.filter_map(Replica::place).any(|place| place.node == results.node)
+        let collectors = self.iter().enumerate().filter(|(other, replica)| *other != index && replica.is_collector());
+        collectors.map(|(_, collector)| collector).any(|collector| {
+            // Slots that have shared a place can't even ask for it at the same time.
+            let asks_first =
+                collector.may_get_capacity() && collector.data.is_some_and(|data| data.place == results.place);
+            asks_first || collector.place().is_some_and(|place| place.node == results.node)
+        })
     }
 }
 
@@ -157,6 +162,16 @@ impl ReplicaSet {
     pub(crate) fn release_slot(&mut self, cx: &mut Context<'_>, index: usize) {
         self.stop_and_release(cx, index);
         self.stop_old_copies(cx, |copy| copy.by == index);
+    }
+
+    /// Gives a collector that has no results left to collect the size of an ordinary slot again.
+    pub(in crate::replica) fn end_collecting(&mut self, index: usize) {
+        let Some((job, _)) = self.intent.job() else { return };
+        let replica = &mut self.replicas[index];
+        if replica.is_collector() && replica.needed_data().is_none() {
+            replica.workload = job.slot(self.id, replica.number);
+            replica.slot.iter_mut().for_each(Slot::stop_collecting);
+        }
     }
 
     pub(crate) fn assign_task(&mut self, index: usize, attempt: Attempt) {

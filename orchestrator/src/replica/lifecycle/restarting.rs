@@ -136,7 +136,10 @@ impl Placer {
                 Some(name) => format!(" '{}'", name.escape_debug()),
                 None => String::new(),
             };
-            let remedy = if set.has_stopped_parts() { ": if it is stopped, use `tombolo start`" } else { "" };
+            let has_exited =
+                set.replicas.iter().any(|replica| replica.exit.is_some() && replica.policy.data.keeps_files());
+            let remedy =
+                if set.has_stopped_parts() || has_exited { ": if it is stopped, use `tombolo start`" } else { "" };
             return Err(Refusal::new(
                 Code::NotFound,
                 format!("workload '{}' has no running replica{which}{remedy}", set.intent.name),

@@ -4,6 +4,8 @@
 //! provider stops any other replica, even if this node is offline: a server that can't move at once, and a job before
 //! the deadline. A single container that keeps its files then waits for them, as it would for a volume.
 
+use std::collections::BTreeSet;
+
 use kernel::{NodeId, Span};
 use manager_messages::Outlook;
 use rear_proto::{Code, Refusal, lending::NoticeCause, local::Placement, price::Rate, workload::Status};
@@ -173,7 +175,11 @@ impl ReplicaSet {
     pub(crate) fn own_contracts(&self) -> impl Iterator<Item = (NodeId, Rate)> {
         let buys_itself = self.intent.within.is_none() && self.contract.is_none();
         let buyers = if buys_itself { self.replicas.iter().as_slice() } else { &[] };
-        buyers.iter().filter_map(Replica::place).filter_map(|place| place.price.map(|price| (place.node, price)))
+        let mut seen = BTreeSet::new();
+        let mut places: Vec<_> = buyers.iter().filter_map(Replica::place).collect();
+        // Slots may share a contract.
+        places.retain(|place| self.seats() == 1 || seen.insert(place.on));
+        places.into_iter().filter_map(|place| place.price.map(|price| (place.node, price)))
     }
 
     /// Returns a warning for a replica that has received notice, or that a notice would harm.

@@ -14,6 +14,7 @@ use crate::{
         idle::{IdleData, Notice},
         list::Replicas,
         set::ReplicaSet,
+        shared_places::SharedPlaces,
         state::State,
     },
     story::Steps,
@@ -65,6 +66,7 @@ impl ReplicaSet {
             self.custody.add(idle.into());
         }
 
+        self.shared_places = SharedPlaces::restored(progress.shared_places);
         self.number = progress.number;
         self.stopped = progress.stopped;
         self.inventory = progress.volumes;
@@ -102,6 +104,7 @@ impl ReplicaSet {
             times: self.timeline.first_run().into(),
             replicas: (0..self.replicas.len()).map(|index| self.replica_record(index)).collect(),
             releases: self.release_records(),
+            shared_places: self.shared_places.origins(),
             kept_names: self.replicas.kept_names(&self.intent),
             idle: self.custody.idle().iter().map(Into::into).collect(),
             deletes_data: self.deletes_data,

@@ -337,6 +337,7 @@ const fn is_ready_for_purchase(replica: &Replica) -> bool {
 impl Placer {
     /// Requests capacity for a replica: on this node first, or on the contract that the user named.
     pub(crate) fn request_capacity(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        set.end_collecting(index);
         set[index].course.exceeded_limit = exceeded_limit(&cx.line.shares, set, index);
         if self.wait_in_line(cx, set, index) || self.postpone_search(cx, set, index) {
             return;

@@ -1,7 +1,8 @@
 //! Gives each pod its GPUs among those of its contract.
 //!
 //! The manager chooses the devices of a contract. A label on the container of a pod's namespace names the pod's share of them,
-//! so it has the same ones after a restart of the node or of the engine. No other pod gets a device while that container runs.
+//! so it has the same ones after a restart of the node or of the engine. No other pod gets a device while that container runs,
+//! except for a pod of the same contract that asks to share it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -62,8 +63,11 @@ impl Claims {
         for (id, parts) in leftovers {
             engine.release(&id, parts, Duration::ZERO, ContainerFiles::Keep).await.map_err(lost)?;
         }
-        let beside = |holds: fn(&&Parts) -> bool| {
-            let taken = pods.values().filter(holds).map(|parts| &parts.gpus).chain(claims.values()).flatten().collect();
+        let beside = |holds: fn(&Parts) -> bool| {
+            let running = pods.iter().filter(|(_, parts)| holds(parts)).map(|(id, parts)| (id, &parts.gpus));
+            let is_rival = |id: &str| !spec.pod.shares_gpus() || contract(id) != contract(&spec.id);
+            let taken =
+                running.chain(claims.iter()).filter(|(id, _)| is_rival(id)).flat_map(|(_, gpus)| gpus).collect();
             choose(&spec.place.devices, &before, &taken, count)
         };
         // A stopped pod that only keeps its files gives way if there are no other devices.

@@ -9,13 +9,14 @@ use super::{PodSpec, Pull};
 use crate::spec::{Limits, Restart};
 
 /// The fields that the digests of 0.3 and earlier leave out while they have their defaults.
-const LATER_FIELDS: [&str; 10] = [
+const LATER_FIELDS: [&str; 11] = [
     "sudo: Unstated, ulimits: Ulimits({}), ",
     ", stop_signal: None, restart: None",
     "share_processes: false, ",
     "stdin: false, ",
     "worker: false, ",
     "gpus: 0, ",
+    "first_gpu: None, ",
     "image_check: false, ",
     "user_name: None, ",
     ", open_unready: false",

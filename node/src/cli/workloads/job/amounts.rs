@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use jiff::SpanRelativeTo;
 use kernel::Span;
 
-pub(super) use crate::cli::arguments::amounts::{bytes, cores, gpus};
+pub(super) use crate::cli::arguments::amounts::{bytes, cores, gpu_amount, gpus_of_task};
 
 /// Reads `1h30m`, `90min`, `1.5h`, or Slurm's `01:30:00` and `2-12:00:00`.
 pub(super) fn span(text: &str) -> anyhow::Result<Span> {

@@ -8,7 +8,10 @@ use std::{
 use client::{
     PatientClient,
     error::is_closed,
-    jobs::follow::{Follow, Follower, View},
+    jobs::{
+        follow::{Follow, Follower, View},
+        usage,
+    },
     routes,
 };
 use daemon::api::schema::{Intent, TaskResult};
@@ -143,6 +146,9 @@ async fn conclude(follower: &mut Follower<Screen>) -> anyhow::Result<()> {
         } else {
             follower.view.inform(&follower.job, &state);
         }
+    }
+    if let Some(advice) = usage::advice(&tasks, &follower.most_used) {
+        follower.view.inform(&follower.job, &advice);
     }
     match code {
         1.. if follower.plan.waits => Err(JobFailed(code).into()),

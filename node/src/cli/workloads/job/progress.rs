@@ -38,6 +38,8 @@ pub(super) struct Progress {
     printed: Printed,
     addresses: BTreeSet<String>,
     notes: BTreeSet<String>,
+    /// The memory of each task, when the job was last shown.
+    memory: Option<kernel::Quantity>,
     /// What to say once the job is no longer a short one.
     pub(super) advice: Option<String>,
     /// The bytes of all lines that it has printed.
@@ -53,6 +55,7 @@ impl Progress {
             printed: Printed::default(),
             addresses: BTreeSet::new(),
             notes: BTreeSet::new(),
+            memory: None,
             advice: None,
             written: 0,
         }
@@ -90,7 +93,24 @@ impl Progress {
         }
     }
 
+    /// Names the amounts that the node has chosen for the tasks.
+    fn show_size(&mut self, job: &Intent) {
+        let Some(tasks) = job.tasks.as_ref().filter(|tasks| tasks.has_default_share) else { return };
+        let Tasks { cpu, memory, .. } = tasks;
+        match self.memory.replace(*memory) {
+            Some(before) if before < *memory => {
+                self.note(job, &format!("running again with {memory} of memory, since {before} was too little"));
+            }
+            None if !tasks.gpu.is_zero() && !tasks.ended => {
+                let cores = cpu.to_millis() as f64 / 1000.0;
+                self.inform(job, &format!("each task gets --cpu {cores} and --memory {memory} with its GPU"));
+            }
+            Some(_) | None => {}
+        }
+    }
+
     pub(super) fn show(&mut self, job: &Intent) {
+        self.show_size(job);
         for endpoint in job.workloads.iter().flat_map(|workload| &workload.endpoints) {
             if self.addresses.insert(endpoint.url.clone()) {
                 let address = port_address::shown(&endpoint.name, &endpoint.url);
@@ -160,7 +180,11 @@ pub(super) fn notes(job: &Intent) -> BTreeSet<String> {
 
 fn prices(job: &Intent) -> Vec<String> {
     let Some(tasks) = &job.tasks else { return Vec::new() };
-    let each = if tasks.count > 1 { " for each running task" } else { "" };
+    let each = match (tasks.count, tasks.per_contract) {
+        (_, 2..) => " for each GPU",
+        (2.., _) => " for each running task",
+        _ => "",
+    };
     let sentence = |slot: &SlotPrice| format!("{} charges {}{each}", short_node_id(&slot.node), slot.price.cell());
     tasks.prices.iter().map(sentence).collect()
 }

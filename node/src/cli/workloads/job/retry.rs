@@ -34,8 +34,14 @@ pub(crate) struct RetryArgs {
     failed: bool,
     #[command(flatten)]
     sources: SourceArgs,
+    /// A new number of CPU cores for each task
+    #[arg(long, alias = "cpus", value_name = "CORES", value_parser = amounts::cores)]
+    cpu: Option<Quantity>,
+    /// A new number of GPUs for each task, or a fraction such as 0.25
+    #[arg(long, alias = "gpus", value_name = "NUMBER", value_parser = amounts::gpu_amount)]
+    gpu: Option<Quantity>,
     /// A new memory limit for each task
-    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
+    #[arg(short, long, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Option<Quantity>,
     /// A new time limit for each task
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
@@ -66,6 +72,10 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let id = job.id.to_string();
     let client = Keeper::of(job.lab.clone()).client(&client);
     let tasks = job.tasks.clone().with_context(|| format!("{name} has no tasks to retry"))?;
+    ensure!(
+        !tasks.has_local_folder || !tasks.gpu.is_zero() || args.gpu.is_none_or(|gpu| gpu.is_zero()),
+        "the packages and the image of {name} were chosen for a machine without a GPU: start a new job with --gpu"
+    );
     let sources = args.sources.parsed();
     let listing = retry::list(&client, &tasks, &sources)?;
     ensure!(
@@ -97,7 +107,9 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     let mut body = RetryBody {
         input: reference,
         commit: version.as_ref().and_then(|version| version.commit.clone()),
+        cpu: args.cpu,
         memory: args.memory,
+        gpu: args.gpu,
         time: args.time,
         storage: args.disk,
         from_start: args.from_start,

@@ -11,10 +11,10 @@ use clap::{Arg, Args};
 use client::{
     Submission,
     jobs::{Selection, defaults, follow::Follow, mounts::Mount},
-    submission::{Job, PackageChoice, Plan, Request, Shell, SubmitOptions, Submitted},
+    submission::{Gpus, Job, PackageChoice, Plan, Request, Shell, SubmitOptions, Submitted},
 };
 use kernel::{Digest, Quantity, Span};
-use orchestrator::intent::{DEFAULT_SLOTS, MAX_SLOTS, Out, OutKind, Priority, TASK_CPU, TASK_MEMORY};
+use orchestrator::intent::{DEFAULT_SLOTS, MAX_SLOTS, Out, OutKind, Priority};
 use rear_proto::{Rate, Selector, tasks::MAX_TASKS};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
@@ -60,15 +60,15 @@ pub(crate) struct RunArgs {
     /// Run a sweep of this many tasks, which {#} tells apart
     #[arg(long, value_name = "NUMBER", conflicts_with = "each", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TASKS)))]
     tasks: Option<u32>,
-    /// CPU cores for each task
-    #[arg(long, alias = "cpus", default_value_t = TASK_CPU, value_name = "CORES", value_parser = amounts::cores)]
-    cpu: Quantity,
-    /// Memory for each task
-    #[arg(short, long, default_value_t = TASK_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
-    memory: Quantity,
-    /// Number of GPUs for each task
-    #[arg(long, alias = "gpus", default_value = "0", value_name = "NUMBER", value_parser = amounts::gpus)]
-    gpu: u16,
+    /// CPU cores for each task [default: 1, or the share that comes with its GPU]
+    #[arg(long, alias = "cpus", value_name = "CORES", value_parser = amounts::cores)]
+    cpu: Option<Quantity>,
+    /// Memory for each task [default: 2Gi, or the share that comes with its GPU; doubles if a task runs out of it]
+    #[arg(short, long, value_name = "BYTES", value_parser = amounts::bytes)]
+    memory: Option<Quantity>,
+    /// Number of GPUs for each task; with a fraction such as 0.25, four tasks share a card
+    #[arg(long, alias = "gpus", default_value = "0", value_name = "NUMBER", value_parser = amounts::gpus_of_task)]
+    gpu: Gpus,
     /// The disk space for the working folder and for results that haven't been collected yet [default: the size of --in
     /// plus 2Gi]
     #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]

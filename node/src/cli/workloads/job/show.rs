@@ -2,10 +2,10 @@
 
 use client::{
     PatientClient,
-    jobs::{record, repetition::OMITTED, stored},
+    jobs::{record, repetition::OMITTED, stored, usage},
     read, routes,
 };
-use daemon::api::schema::{ApiError, Intent, JobRecord};
+use daemon::api::schema::{ApiError, Intent, JobRecord, Tasks};
 use serde_json::{Value, json};
 
 use super::{checkpoints, progress};
@@ -37,6 +37,7 @@ pub(super) async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
         terminal::print_json(&job)?;
     } else {
         let mut lines = Vec::new();
+        let mut tasks = None;
         if job.is_null() {
             lines.push(format!("{}: the job has expired, and only its record is left", name.cell()));
         } else {
@@ -44,14 +45,29 @@ pub(super) async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
             client.now().learn_names_for(&intent).await;
             lines.extend(progress::details(&intent)?);
             lines.extend(checkpoints::details(&intent, &stored.checkpoints));
+            tasks = intent.tasks;
         }
-        if let Some(record) = record {
+        if let Some(mut record) = record {
+            lines.extend(take_usage(&mut record, tasks.as_ref()));
             lines.push(String::new());
             lines.extend(serde_saphyr::to_string(&shortened(record))?.lines().map(terminal::escape_controls));
         }
         lines.iter().try_for_each(|line| terminal::print_line(line))?;
     }
     stored::ensure_complete(&name.cell(), &stored.missing.unwrap_or_default())
+}
+
+/// Takes the figures on what the tasks have used out of a record, and returns them as lines.
+fn take_usage(record: &mut JobRecord, tasks: Option<&Tasks>) -> Vec<String> {
+    let mut listed = Vec::from_iter(std::mem::take(&mut record.status.usage));
+    listed.sort_by_key(|(task, _)| task.parse::<u32>().ok());
+    let mut lines: Vec<_> =
+        listed.iter().map(|(task, used)| format!("task {} used {}", task.cell(), usage::describe(used))).collect();
+    let most = record.status.most_used.take();
+    lines.extend(most.map(|most| format!("the most of all tasks: {}", usage::describe(&most))));
+    let most = most.or(listed.first().map(|(_, used)| *used));
+    lines.extend(tasks.zip(most).and_then(|(tasks, most)| usage::advice(tasks, &most)));
+    lines
 }
 
 fn has_status(error: &anyhow::Error, statuses: &[u16]) -> bool {

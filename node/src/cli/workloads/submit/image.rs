@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 use anyhow::anyhow;
 use clap::Args;
 use client::packages::Packages;
+use client::submission::Gpus;
 use documents::{Described, Origin};
 use kernel::Quantity;
 use orchestrator::{
@@ -62,9 +63,9 @@ pub(super) struct ImageArgs {
     /// provider
     #[arg(long)]
     ephemeral: bool,
-    /// Number of GPUs for each replica
+    /// Number of GPUs for each replica, or `all` for those of the largest suitable machine
     #[arg(long, alias = "gpus", value_name = "NUMBER", value_parser = amounts::gpus)]
-    gpu: Option<u16>,
+    gpu: Option<Gpus>,
     /// The number of replicas
     #[arg(long, default_value = "1", value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(..=i64::from(MAX_REPLICAS)))]
     replicas: u16,
@@ -150,7 +151,7 @@ struct Resources {
     cpu: Quantity,
     memory: Quantity,
     #[serde(skip_serializing_if = "Option::is_none")]
-    gpu: Option<u16>,
+    gpu: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -177,7 +178,7 @@ impl ImageArgs {
     ) -> anyhow::Result<Option<Container>> {
         let Some(document) = self.document(name, args)? else { return Ok(None) };
         let plain = document.described()?;
-        if self.docker.0.is_null() {
+        if self.docker.0.is_null() && self.gpu != Some(Gpus::All) {
             return Ok(Some(Container { described: plain, file: File::Intent(Box::new(document)) }));
         }
         let file = service::file(self, &document);
@@ -193,7 +194,11 @@ impl ImageArgs {
             name: name.clone(),
             image: escaped(&image),
             args,
-            resources: Resources { cpu: self.cpu.unwrap_or(IMAGE_CPU), memory: self.memory, gpu: self.gpu },
+            resources: Resources {
+                cpu: self.cpu.unwrap_or(IMAGE_CPU),
+                memory: self.memory,
+                gpu: self.gpu.map(|gpus| gpus.least().to_units()),
+            },
             burstable: self.cpu.is_none(),
             ports: self.ports(),
             env: self.variables.read()?,

@@ -68,7 +68,7 @@ fn job_waits_through_a_failure_and_a_restart_without_capacity_or_deadline() {
     assert_eq!(batch.slots.len(), 1);
     assert!(batch.is_blocked(SECOND));
 
-    batch.control(UserCommand::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Box::default()));
     assert!(!batch.is_blocked(SECOND));
     batch.connect(1);
     assert_eq!(batch.gathers(SECOND), None);
@@ -112,7 +112,7 @@ fn results_stay_while_any_later_job_waits_for_them() {
     batch.tell(THIRD, UserCommand::StopTasks);
     batch.pass(1);
     assert_eq!(batch.harness.manager.tasks(&ID), None);
-    batch.tell(SECOND, UserCommand::RetryTasks(Repair::default()));
+    batch.tell(SECOND, UserCommand::RetryTasks(Box::default()));
     assert!(batch.is_refused());
 }
 

@@ -45,7 +45,7 @@ fn job_expires_a_week_after_its_results_were_fetched() {
 fn results_of_a_retry_have_to_be_fetched_again() {
     let mut batch = failed_job();
     batch.control(UserCommand::NoteFetched);
-    batch.control(UserCommand::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Box::default()));
     batch.control(UserCommand::NoteFetched);
     batch.control(UserCommand::StopTasks);
     let request = batch.slots[1];

@@ -7,7 +7,7 @@ fn repair_of_an_ended_job_keeps_its_results() {
     let mut batch = Batch::new("count: 2, atOnce: 1");
     let memory = "3Gi".parse().ok();
     let time = Some(Span::secs(7));
-    let retry = UserCommand::RetryTasks(Repair { memory, time, ..Repair::default() });
+    let retry = UserCommand::RetryTasks(Box::new(Repair { memory, time, ..Repair::default() }));
     batch.connect(0);
     batch.control(retry.clone());
     assert!(matches!(batch.effects.last(), Some(Effect::Respond { result: Err(_), .. })));
@@ -43,7 +43,7 @@ fn lost_results_are_computed_again_from_the_same_input() {
         (batch.harness.view().phase, batch.harness.manager.ended_tasks(&ID)),
         (Phase::Failed, vec![(1, None), (2, Some(0))])
     );
-    batch.control(UserCommand::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Box::default()));
     batch.connect(1);
     assert_eq!(batch.plan(1), [2]);
 }
@@ -54,7 +54,7 @@ fn retry_checks_the_image_again_with_the_latest_logins() {
     let mut keys = BTreeSet::new();
     let bundle = Digest([5; 32]);
     for (logins, sent) in [(Some((bundle, false)), None), (Some((bundle, true)), Some(bundle)), (None, Some(bundle))] {
-        batch.control(UserCommand::RetryTasks(Repair { logins, ..Repair::default() }));
+        batch.control(UserCommand::RetryTasks(Box::new(Repair { logins, ..Repair::default() })));
         let (key, granted) =
             batch.harness.manager.registry_access(batch.slots[0], Placement::Remote(contract(1))).unwrap();
         assert!(keys.insert(key));

@@ -79,7 +79,7 @@ fn job_counts_as_stopped_from_its_end_until_a_retry() {
     interrupt(&mut batch, 0, 1);
     batch.harness.restart();
     assert!(is_stopped(&batch));
-    batch.control(UserCommand::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Box::default()));
     assert!(!is_stopped(&batch));
 }
 

@@ -47,6 +47,6 @@ fn full_disk_stops_the_job_after_a_day_and_a_retry_returns_to_its_results() {
     assert_eq!((batch.has_ended(), batch.kept()), (true, vec![Keep::Data]));
     let out = batch.harness.restart();
     assert!(out.iter().any(|effect| matches!(effect, Effect::Vfabric(ToVfabric::Undeploy { keep: Keep::Data, .. }))));
-    batch.control(UserCommand::RetryTasks(Repair::default()));
+    batch.control(UserCommand::RetryTasks(Box::default()));
     assert!(batch.effects.iter().any(|effect| matches!(effect, Effect::Rear(ToRear::Acquire { data: Some(_), .. }))));
 }

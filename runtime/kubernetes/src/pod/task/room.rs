@@ -47,6 +47,9 @@ impl PodTask {
     /// Chooses the machines and the priority of the pod, and gives its containers their GPUs.
     pub(super) fn place(&self, pod: &mut PodSpec) -> Result<Priority, Ended> {
         let Workload { spec, cluster, notice, .. } = &*self.workload;
+        if spec.pod.shares_gpus() {
+            return Err(Ended::Final("containers can't share a GPU in a Kubernetes cluster".to_owned()));
+        }
         let asked = spec.pod.gpus();
         let bought = spec.place.gpus;
         if asked > bought {

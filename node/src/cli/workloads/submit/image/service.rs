@@ -26,7 +26,10 @@ pub(super) fn file(args: &ImageArgs, document: &Document) -> Value {
     service["ports"] = args.port.iter().map(mapping).collect();
     service["scale"] = json!(args.replicas);
     service["mem_limit"] = size(args.memory);
-    service["gpus"] = json!(args.gpu.filter(|count| *count > 0));
+    service["gpus"] = match args.gpu {
+        Some(client::submission::Gpus::All) => json!("all"),
+        _ => json!(workload.resources.gpu.filter(|count| *count > 0)),
+    };
     let cores = json!(workload.resources.cpu.to_millis() as f64 / 1000.0);
     if workload.burstable {
         service["deploy"] = json!({ "resources": { "reservations": { "cpus": cores } } });
