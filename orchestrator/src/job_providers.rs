@@ -8,8 +8,8 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use kernel::{Quantity, Resource};
 use rear_proto::{Flavour, Selector, selector::Filter};
 
-pub(crate) use self::sizes::with_more_memory;
 pub use self::sizes::{depends_on_gpus, fit_to_gpus};
+pub(crate) use self::sizes::{fit_seats, with_free_share, with_more_memory};
 use crate::{
     intent::{Ability, Component, Intent, NO_HOSTS, selector::selector},
     local_images::suitable_offers,

@@ -277,9 +277,12 @@ impl Offer {
         {
             return Err(Obstacle::LimitReached { resource, limit: limit.of(resource) });
         }
-        if self.flavour.available.gpu < need.gpu && withheld_gpus::are_announced(&self.flavour.properties) {
+        let lacks_gpus = self.flavour.available.gpu < need.gpu;
+        if lacks_gpus && withheld_gpus::are_announced(&self.flavour.properties) {
             return Err(Obstacle::GpusWithheld);
         }
+        // Cores and memory come with a GPU, so asking for fewer wouldn't help.
+        let resource = if lacks_gpus { Resource::Gpu } else { resource };
         // The limit also covers reservations, kept data and other members' contracts, which this node may not know.
         let may_be_limit = self.limit.is_none_or(|limit| limit.of(resource) != Quota::UNLIMITED);
         Err(Obstacle::Full { resource, may_be_limit })

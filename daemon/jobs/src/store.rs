@@ -82,7 +82,7 @@ impl From<Entry> for TaskResult {
             cpu_ms: details.used.cpu_ms,
             throttled_ms: details.used.throttled_ms,
             peak_gpu_memory: details.used.peak_gpu_memory,
-            gpu_memory: details.card.and_then(|card| card.memory),
+            card_memory: details.card.and_then(|card| card.memory),
             notes: details.notes,
             input: details.replacements.saturating_add(1),
         }

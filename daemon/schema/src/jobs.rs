@@ -24,12 +24,16 @@ pub struct Tasks {
     /// Number of tasks that have failed and have no retries left.
     pub failed: u32,
     /// The cores of each task.
+    #[serde(default)]
     pub cpu: Quantity,
     /// The memory of each task. It grows if the user has chosen none, and a task runs out of it.
+    #[serde(default)]
     pub memory: Quantity,
     /// The GPUs of each task, or its part of one.
+    #[serde(default)]
     pub gpu: Quantity,
     /// How many tasks share a contract and its GPU; 1 unless `gpu` is a fraction.
+    #[serde(default = "one")]
     pub per_contract: u16,
     /// Whether the user has left the cores or the memory of the tasks to Tombolo; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -102,6 +106,10 @@ pub struct Tasks {
     /// if there is none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cost: BTreeMap<String, Money>,
+}
+
+const fn one() -> u16 {
+    1
 }
 
 /// What a provider charges for one slot of a job, which runs one task at a time, or for the slots that share a GPU.
@@ -231,7 +239,7 @@ pub struct TaskResult {
     pub peak_gpu_memory: Option<u64>,
     /// The bytes that each of the attempt's GPUs has; left out if that isn't known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gpu_memory: Option<u64>,
+    pub card_memory: Option<u64>,
     /// Notes on how the attempt differed from running the command locally. They may come from the provider, so escape
     /// them before displaying them.
     pub notes: Vec<String>,
@@ -260,14 +268,14 @@ pub struct TaskUsage {
     pub peak_gpu_memory: Option<u64>,
     /// The bytes that each of its GPUs has; for a job, those of the smallest.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub gpu_memory: Option<u64>,
+    pub card_memory: Option<u64>,
 }
 
 impl TaskResult {
     /// Returns what the attempt has used.
     pub const fn usage(&self) -> TaskUsage {
-        let Self { duration_ms, cpu_ms, throttled_ms, peak_memory, peak_gpu_memory, gpu_memory, .. } = *self;
-        TaskUsage { duration_ms, cpu_ms, throttled_ms, peak_memory, peak_gpu_memory, gpu_memory }
+        let Self { duration_ms, cpu_ms, throttled_ms, peak_memory, peak_gpu_memory, card_memory, .. } = *self;
+        TaskUsage { duration_ms, cpu_ms, throttled_ms, peak_memory, peak_gpu_memory, card_memory }
     }
 }
 
@@ -281,7 +289,7 @@ impl TaskUsage {
             throttled_ms: self.throttled_ms.max(other.throttled_ms),
             peak_memory: self.peak_memory.max(other.peak_memory),
             peak_gpu_memory: self.peak_gpu_memory.max(other.peak_gpu_memory),
-            gpu_memory: self.gpu_memory.into_iter().chain(other.gpu_memory).min(),
+            card_memory: self.card_memory.into_iter().chain(other.card_memory).min(),
         }
     }
 }

@@ -6,7 +6,7 @@ use super::{evidence::Providers, growth::Growth, slots::reset_slot, state::Batch
 use crate::{
     context::Context,
     intent::Image,
-    job_providers::fit_to_gpus,
+    job_providers::{fit_seats, fit_to_gpus},
     messages::Repair,
     replica::{placer::Placer, set::ReplicaSet, state::SLOT_RETRIES},
 };
@@ -138,6 +138,8 @@ impl Batch {
             // The share of another part of a card has another size.
             intent.reset_default_amounts();
             fit_to_gpus(&mut intent, &providers);
+        } else {
+            fit_seats(&mut intent, &providers);
         }
 
         if intent == *set.intent() {

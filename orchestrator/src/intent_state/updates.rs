@@ -147,16 +147,23 @@ impl IntentState {
         Ok(())
     }
 
-    /// Replaces the job with its `plain` form, which runs without a worker. The job keeps its time of arrival, and so
-    /// the deadline of its wait for capacity.
+    /// Replaces the job with its `plain` form, which runs without a worker.
     pub(crate) fn drop_worker(&mut self, cx: &mut Context<'_>, plain: Intent) {
+        let is_replaced = self.replace_waiting_job(cx, plain);
+        if is_replaced {
+            self.placer.queue.note_dropped_worker();
+        }
+    }
+
+    /// Replaces a job that has never run, and returns whether it could. The job keeps its time of arrival, and so the
+    /// deadline of its wait for capacity.
+    pub(crate) fn replace_waiting_job(&mut self, cx: &mut Context<'_>, job: Intent) -> bool {
         let arrived = self.set.timeline.arrived();
-        match self.update(cx, &Revision::submission(plain, false)) {
-            Ok(()) => {
-                self.set.timeline.arrive_at(arrived);
-                self.placer.queue.note_dropped_worker();
-            }
+        let updated = self.update(cx, &Revision::submission(job, false));
+        match updated {
+            Ok(()) => self.set.timeline.arrive_at(arrived),
             Err(_) => self.placer.queue.record_survey(None),
         }
+        updated.is_ok()
     }
 }

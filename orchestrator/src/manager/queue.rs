@@ -11,6 +11,7 @@ use super::Manager;
 use crate::{
     intent::{Calendar, JOB_WAIT, LocalBuild, MAX_WAIT},
     intent_state::IntentState,
+    job_providers::with_free_share,
     messages::Effect,
     queue::demand::sum,
     survey::{Diagnosis, Provider, fit_when_idle, without_worker},
@@ -79,6 +80,7 @@ impl Manager {
             });
         }
         self.survey_jobs(cx, id, providers);
+        self.shrink_shares(cx, id, providers);
         self.survey_others(cx, id, providers);
 
         let queue: Vec<_> = self.line.queue_of(id).collect();
@@ -88,6 +90,22 @@ impl Manager {
                 let wait = self.wait_for_busy(state);
                 self.with(cx, id, |state, cx| state.placer.queue.await_busy(cx, &state.set, wait));
             }
+        }
+    }
+
+    /// Lets the jobs in the queue of intent `id` take a free card with the cores and the memory that are left there.
+    fn shrink_shares(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
+        let jobs = self.line.queue_of(id).filter_map(|id| self.intents.get(&id));
+        let smaller: Vec<_> = jobs
+            .filter(|state| state.placer.queue.is_queued_job(&state.set))
+            .filter_map(|state| Some((state, with_free_share(state.intent(), providers)?)))
+            .filter(|(state, _)| state.is_untouched())
+            .map(|(state, smaller)| (state.set.id(), smaller))
+            .collect();
+        for (id, job) in smaller {
+            self.with(cx, id, |state, cx| {
+                state.replace_waiting_job(cx, job);
+            });
         }
     }
 

@@ -115,7 +115,8 @@ pub(crate) async fn retry(
         return Err(Refusal::new(Code::Closed, "a running job can't start over: run 'tombolo job stop' first").into());
     }
     let input = retry_input(&state, id, input).await?;
-    let providers = if gpu.is_some() { crate::submission::survey::current(&state).await? } else { Vec::new() };
+    let is_resized = [cpu, memory, gpu, storage].iter().any(Option::is_some);
+    let providers = if is_resized { crate::submission::survey::current(&state).await? } else { Vec::new() };
     let repair = Repair {
         input,
         commit,

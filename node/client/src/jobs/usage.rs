@@ -46,7 +46,7 @@ fn more_cores(tasks: &Tasks, most: &TaskUsage) -> Option<String> {
 
 fn part_of_gpu(tasks: &Tasks, most: &TaskUsage) -> Option<String> {
     let peak = most.peak_gpu_memory.filter(|_| tasks.gpu.to_millis() <= 1000)?;
-    let card = most.gpu_memory?;
+    let card = most.card_memory?;
     let fitting =
         (card / 100 * USABLE_PERCENT / peak.max(1)).min(MOST_TASKS).min(u64::from(tasks.count).next_power_of_two());
     let at_once = 1u64 << fitting.checked_ilog2()?;
@@ -75,7 +75,7 @@ mod tests {
     fn small_tasks_are_told_to_share_a_card() {
         let used = |gib: u64| TaskUsage {
             peak_gpu_memory: Some(gib << 30),
-            gpu_memory: Some(80 << 30),
+            card_memory: Some(80 << 30),
             ..TaskUsage::default()
         };
         let suggested = |count, gpu, gib| advice(&ended(count, "1", gpu), &used(gib));

@@ -122,7 +122,8 @@ pub(crate) fn gpus_of_task(text: &str) -> anyhow::Result<Gpus> {
 /// Reads `2`, `0.25` or `1/4`.
 pub(crate) fn gpu_amount(text: &str) -> anyhow::Result<Quantity> {
     let part = text.strip_prefix("1/").and_then(|parts| Quantity::units(1).nanos().checked_div(parts.parse().ok()?));
-    let amount = part.and_then(Quantity::from_nanos).map_or_else(|| number(text, "GPUs"), Ok)?;
+    let amount = part.and_then(Quantity::from_nanos).or_else(|| number(text, "GPUs").ok());
+    let amount = amount.context("give the number of GPUs, such as 1, or a part of one, such as 0.25 or 1/3")?;
     let below = amount.to_units();
     ensure!(is_whole(amount) || below == 0, "only a single GPU can be shared: write {below} or {}", below + 1);
     Ok(amount)

@@ -114,6 +114,24 @@ fn survey_says_that_the_owner_is_using_the_card() {
 }
 
 #[test]
+fn a_waiting_job_takes_a_free_card_with_the_cores_that_are_left() {
+    let mut intent = job("out: results");
+    intent.workloads[0].workload.resources.gpu = Quantity::units(1);
+    intent.workloads[0].tasks.as_mut().unwrap().default_cpu = true;
+    let mut harness = queued(intent);
+    let mut provider = offering("oci tasks", 2, 1, None);
+    provider.offers[0].flavour.base.gpu = Quantity::units(1);
+    survey(&mut harness, std::slice::from_ref(&provider));
+    assert_eq!(harness.manager.standing(&ID).unwrap().problem.unwrap(), "ben is full (not enough free GPUs)");
+    assert_eq!(harness.view().tasks.unwrap().resources.cpu, Quantity::units(2));
+
+    provider.offers[0].flavour.available.gpu = Quantity::units(1);
+    let effects = survey(&mut harness, &[provider]);
+    assert_eq!(harness.view().tasks.unwrap().resources.cpu, Quantity::units(1));
+    assert!(effects.iter().any(|effect| matches!(effect, Effect::Rear(_))), "{effects:?}");
+}
+
+#[test]
 fn survey_gives_every_job_in_the_queue_the_true_reason() {
     let mut harness = queued(job("out: results"));
     let id = IntentId([99; 16]);

@@ -95,15 +95,19 @@ impl Progress {
 
     /// Names the amounts that the node has chosen for the tasks.
     fn show_size(&mut self, job: &Intent) {
-        let Some(tasks) = job.tasks.as_ref().filter(|tasks| tasks.has_default_share) else { return };
+        let Some(tasks) = &job.tasks else { return };
         let Tasks { cpu, memory, .. } = tasks;
         match self.memory.replace(*memory) {
-            Some(before) if before < *memory => {
+            Some(before) if before < *memory && tasks.has_default_share => {
                 self.note(job, &format!("running again with {memory} of memory, since {before} was too little"));
             }
             None if !tasks.gpu.is_zero() && !tasks.ended => {
                 let cores = cpu.to_millis() as f64 / 1000.0;
-                self.inform(job, &format!("each task gets --cpu {cores} and --memory {memory} with its GPU"));
+                let gpu = match tasks.per_contract {
+                    count @ 2.. => format!(", and {count} share a GPU"),
+                    _ => " with its GPU".to_owned(),
+                };
+                self.inform(job, &format!("each task gets --cpu {cores} and --memory {memory}{gpu}"));
             }
             Some(_) | None => {}
         }

@@ -3,7 +3,10 @@
 use kernel::Quantity;
 
 use super::{super::queue::offering, *};
-use crate::{job_providers::fit_to_gpus, survey::Provider};
+use crate::{
+    job_providers::{fit_seats, fit_to_gpus, with_more_memory},
+    survey::Provider,
+};
 
 /// A machine with 8Gi of memory.
 fn machine(cores: u64, gpus: u64) -> Provider {
@@ -83,4 +86,23 @@ fn a_task_gets_its_part_of_the_smallest_share_that_comes_with_a_card() {
     assert_eq!(sized("250m", false, &[machine(6, 1)]), "250m 1500m 2Gi");
     assert_eq!(sized("1", true, &[machine(8, 1), machine(16, 4)]), "4 16 8Gi");
     assert_eq!(sized("1", false, &[]), "1 1 1Gi");
+}
+
+#[test]
+fn fewer_tasks_share_a_card_if_all_of_them_fit_nowhere() {
+    let mut job = None;
+    Batch::with("count: 100", |_, intent| job = Some(intent.clone()));
+    let mut job = job.unwrap();
+    job.workloads[0].workload.resources.gpu = Quantity::millis(250);
+    let seats = |intent: &Intent| intent.workloads[0].seats();
+
+    for fit in [fit_to_gpus, fit_seats] {
+        let mut fitted = job.clone();
+        fit(&mut fitted, &[machine(3, 1)]);
+        assert_eq!(seats(&fitted), 3);
+    }
+
+    with_defaults(&mut job);
+    job.workloads[0].workload.resources.memory = Quantity::bytes(2 << 30);
+    assert_eq!(seats(&with_more_memory(&job, &[machine(8, 1)], None).unwrap()), 2);
 }
