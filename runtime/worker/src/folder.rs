@@ -2,31 +2,28 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ffi::{OsStr, OsString},
-    fs::{self, Metadata},
+    ffi::OsString,
+    fs,
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io,
-    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use globset::{Glob, GlobMatcher};
 use kernel::Digest;
 use parking_lot::Mutex;
-use rustix::{
-    fs::{Access, FileType, access},
-    io::Errno,
-};
+use rustix::fs::FileType;
 use serde::{Deserialize, Serialize};
-use tree::{Kind, Listed, Root, Sink, Source};
+use tree::{Kind, Root};
 
 use crate::{
     Settings, clock,
+    disk::{empty, make_readable},
     input::{self, Extent},
     listing::{self, Listing, Stamp, add, contents, everything},
     originals::Originals,
     sqlite, sudo,
+    wanted::{Wanted, is_cache},
 };
 
 /// What a task has left in the wanted parts of the working folder.
@@ -62,81 +59,6 @@ pub(crate) struct Origins {
     #[serde(rename = "archives")]
     sources: Vec<PathBuf>,
     unseen: Vec<OsString>,
-}
-
-/// Returns whether a path of `out` stands for several names.
-pub fn is_pattern(path: &str) -> bool {
-    path.contains(['*', '?', '[', '{'])
-}
-
-/// A path of `out` that stands for several names.
-#[derive(Debug, Clone)]
-pub struct Pattern {
-    whole: GlobMatcher,
-    /// Its parts that can match a hidden name.
-    dotted: Vec<GlobMatcher>,
-}
-
-impl Pattern {
-    /// Returns `None` for a literal path.
-    pub fn new(text: &str) -> Option<Self> {
-        let compile = |text| Glob::new(text).ok().map(|glob| glob.compile_matcher());
-        let is_dotted = |part: &&str| match part.strip_prefix('{') {
-            Some(choices) => choices.split(',').any(|choice| choice.starts_with('.')),
-            None => part.starts_with('.'),
-        };
-        let whole = is_pattern(text).then_some(text).and_then(compile)?;
-        Some(Self { whole, dotted: text.split('/').filter(is_dotted).filter_map(compile).collect() })
-    }
-
-    /// Returns whether a path matches, or is in a folder that does.
-    pub fn is_match(&self, path: &Path) -> bool {
-        let mut named = path.ancestors().filter(|above| above.file_name().is_some());
-        named.any(|above| self.whole.is_match(above) && self.is_visible(above))
-    }
-
-    /// Returns whether it can match each part of a path. As in a shell, only a dot matches the start of a hidden name.
-    pub fn is_visible(&self, path: &Path) -> bool {
-        path.iter().all(|name: &OsStr| {
-            !name.as_encoded_bytes().starts_with(b".") || self.dotted.iter().any(|part| part.is_match(name))
-        })
-    }
-}
-
-/// Returns whether a folder has only files that programs make again: a cache, or an environment of Python or conda.
-pub fn is_cache(folder: &Path) -> bool {
-    let marks = ["CACHEDIR.TAG", "pyvenv.cfg", "conda-meta"];
-    folder.ends_with("__pycache__") || marks.iter().any(|mark| folder.join(mark).exists())
-}
-
-/// A part of the working folder that comes back.
-#[derive(Clone)]
-enum Wanted {
-    All,
-    Pattern(Pattern),
-    Path(PathBuf),
-}
-
-impl Wanted {
-    /// Reads a path of `out`, and returns the folder that must exist for it. `./NAME` is a file, and `NAME/` a folder.
-    fn read(text: &str, command: &[String]) -> (Self, Option<PathBuf>) {
-        match (text.strip_prefix("./"), text.strip_suffix('/')) {
-            _ if text == "." => (Self::All, None),
-            (Some(file), _) => (Self::Path(file.into()), Path::new(file).parent().map(Path::to_owned)),
-            (None, Some(folder)) => (Self::Path(folder.into()), Some(folder.into())),
-            (None, None) if is_pattern(text) => {
-                (Pattern::new(text).map_or_else(|| Self::Path(text.into()), Self::Pattern), None)
-            }
-            (None, None) => (Self::Path(text.into()), Some(folder_for(text, command))),
-        }
-    }
-
-    fn path(&self) -> Option<&Path> {
-        match self {
-            Self::Path(path) => Some(path),
-            Self::All | Self::Pattern(_) => None,
-        }
-    }
 }
 
 /// The working folder of a slot.
@@ -536,102 +458,7 @@ fn fingerprint(file: (&PathBuf, &Stamp)) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(file)
 }
 
-/// Returns the folder that a task needs for a wanted path: that itself, unless it has an ending or the command creates it.
-fn folder_for(wanted: &str, command: &[String]) -> PathBuf {
-    let words: Vec<_> =
-        command.iter().flat_map(|word| word.split([' ', '\n', ';'])).filter(|word| !word.is_empty()).collect();
-    let creates = |words: &[&str]| matches!(words, ["-o" | ">" | ">>" | "mkdir", name] if *name == wanted);
-    let is_created = words.windows(2).any(creates) || words.iter().any(|word| word.strip_prefix('>') == Some(wanted));
-    let path = Path::new(wanted);
-    if is_created || path.extension().is_some() { path.parent().unwrap_or(path) } else { path }.to_owned()
-}
-
 /// Returns the first folder on the way to a path that doesn't exist yet, or else that path.
 fn first_missing<'a>(root: &Path, name: &'a Path) -> &'a Path {
     name.ancestors().take_while(|above| root.join(above).symlink_metadata().is_err()).last().unwrap_or(name)
-}
-
-/// Returns whether the worker isn't allowed to read a file, or to look into a folder.
-pub(crate) fn is_unreadable(path: &Path) -> bool {
-    let is_denied = |wanted| access(path, wanted) == Err(Errno::ACCESS);
-    path.symlink_metadata().is_ok_and(|metadata| {
-        metadata.is_file() && is_denied(Access::READ_OK)
-            || metadata.is_dir() && is_denied(Access::READ_OK | Access::EXEC_OK)
-    })
-}
-
-/// Lets the owner of an unreadable file or folder read it. Returns whether that has helped the worker.
-fn make_readable(path: &Path) -> bool {
-    let allow = |found: Metadata| {
-        let mode = found.mode() | if found.is_dir() { 0o500 } else { 0o400 };
-        fs::set_permissions(path, fs::Permissions::from_mode(mode))
-    };
-    is_unreadable(path) && path.symlink_metadata().and_then(allow).is_ok() && !is_unreadable(path)
-}
-
-/// Removes whatever is at a path.
-pub(crate) fn remove_any(path: &Path) -> io::Result<()> {
-    match path.symlink_metadata() {
-        Ok(found) if found.is_dir() => remove(path),
-        Ok(_) => fs::remove_file(path).or_else(|error| sudo::remove_if_denied(path, error)),
-        Err(_) => Ok(()),
-    }
-}
-
-/// Moves a file or a folder, merging it with a folder that is already there.
-pub(crate) fn merge(from: &Path, to: &Path) -> io::Result<()> {
-    match (fs::symlink_metadata(from)?.is_dir(), fs::symlink_metadata(to).map(|metadata| metadata.is_dir())) {
-        (true, Ok(true)) => {
-            for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
-                merge(&entry.path(), &to.join(entry.file_name()))?;
-            }
-            return fs::remove_dir(from);
-        }
-        (false, Ok(true)) => remove(to)?,
-        (true, Ok(false)) => fs::remove_file(to)?,
-        (false, Ok(false)) | (_, Err(_)) => {}
-    }
-    match fs::rename(from, to) {
-        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            copy_tree(from, to).and_then(|()| remove_any(from))
-        }
-        moved => moved,
-    }
-}
-
-/// Copies a file or a folder to a path with the same last name.
-fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
-    let (source, name) = Source::around(from)?;
-    let mut sink = Sink::exact(to.parent().unwrap_or(to))?;
-    let mut walk = source.walk(name)?;
-    while let Some(Listed { entry, .. }) = walk.next().transpose()? {
-        if entry.kind == Kind::File {
-            sink.create(&entry, walk.source().read(&entry.path)?.0)?;
-        } else {
-            sink.create(&entry, io::empty())?;
-        }
-    }
-    sink.finish()
-}
-
-/// Makes a folder exist, without contents.
-pub(crate) fn empty(path: &Path) -> io::Result<()> {
-    match fs::read_dir(path).map(|mut entries| entries.next().is_some()) {
-        Ok(false) if !sudo::is_foreign(path) => Ok(()),
-        Err(error) if error.kind() != io::ErrorKind::PermissionDenied => fs::create_dir_all(path),
-        Ok(_) | Err(_) => remove(path).and_then(|()| fs::create_dir(path)),
-    }
-}
-
-/// Removes a folder with its contents.
-pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    let removed = fs::remove_dir_all(path).or_else(|_| unlock(path).and_then(|()| fs::remove_dir_all(path)));
-    removed.or_else(|error| sudo::remove_if_denied(path, error))
-}
-
-/// Makes a folder and those below it writable: some programs leave folders that only root could empty.
-fn unlock(folder: &Path) -> io::Result<()> {
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o700))?;
-    let mut inner = fs::read_dir(folder)?.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    inner.try_for_each(|entry| unlock(&entry.path()))
 }

@@ -34,6 +34,7 @@
 //! | `bash.rs`, `leftovers.rs` | the shell that runs a script; the processes that a task leaves running |
 //! | `templates.rs` | the variables that have placeholders |
 //! | `folder.rs`, `listing.rs` | the working folder; lists of its files |
+//! | `wanted.rs`, `disk.rs` | the paths of `out`; moving and removing a task's files |
 //! | `archive.rs` | archives of files |
 //! | `checkpoints.rs`, `delta.rs` | when a task's files are saved; the differences from the last save |
 
@@ -46,6 +47,7 @@ mod clock;
 pub mod command;
 pub mod delta;
 mod diagnosis;
+mod disk;
 mod entering;
 mod family;
 mod folder;
@@ -86,6 +88,7 @@ mod tests;
 mod undelivered;
 mod unmanaged;
 pub mod values;
+mod wanted;
 
 use std::{
     collections::BTreeSet,
@@ -105,9 +108,9 @@ use rear_proto::tasks::{
 use self::state::Shared;
 pub use self::{
     entering::enter,
-    folder::{Pattern, is_cache, is_pattern},
     resuming::edited_inputs,
     undelivered::Undelivered,
+    wanted::{Pattern, is_cache, is_pattern},
 };
 
 /// The usual folders for temporary files.

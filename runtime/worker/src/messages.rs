@@ -169,6 +169,7 @@ pub struct Details {
     /// The most bytes of memory that its container has used, without the page cache.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peak_memory: Option<u64>,
+    #[serde(skip_serializing_if = "crate::meter::Use::is_unknown")]
     pub used: crate::meter::Use,
     /// The kind of its GPUs, if it has had any.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -45,6 +45,12 @@ pub struct Use {
     pub peak_gpu_memory: Option<u64>,
 }
 
+impl Use {
+    pub(crate) fn is_unknown(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// The counters at the start of a task.
 pub(crate) struct Meter(Use);
 

@@ -14,7 +14,7 @@ use kernel::Digest;
 
 use crate::{
     archive::{self, Purpose},
-    family, folder,
+    disk, family,
     messages::Packed,
 };
 
@@ -125,7 +125,7 @@ impl Parcel {
     pub(crate) fn remove(&self) {
         // Either may be missing.
         let _ = fs::remove_file(&self.0);
-        let _ = folder::remove_any(&self.parts_folder());
+        let _ = disk::remove_any(&self.parts_folder());
     }
 }
 

@@ -13,7 +13,8 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::{
     archive::{DELETED, FILES, STREAMS, max_size},
-    folder::{Written, is_unreadable},
+    disk::is_unreadable,
+    folder::Written,
     messages::{Outcome, Overlap},
     parcel::{Item, Parcel},
     process::note,

@@ -20,14 +20,15 @@ use crate::{
     archive,
     baseline::Baseline,
     delta::{INDEX, MANIFEST, OUTPUTS, SCRATCH, Stage, Summary, Tally},
-    folder::{self, Changes, Folder, InputVersion},
+    disk,
+    folder::{Changes, Folder, InputVersion},
     listing::{self, Listing, Stamp},
     parcel::Item,
     process::note,
     result::name_some,
     state::{Saved, Shared},
     streams::{self, Streams},
-    sudo,
+    sudo, wanted,
 };
 
 /// The file of the checkpoint folder by which a shell knows that it has run before. It is empty, or describes a small checkpoint.
@@ -195,7 +196,7 @@ pub(crate) fn contents(
 }
 
 pub(crate) fn ensure_readable(path: &Path) -> io::Result<()> {
-    if !folder::is_unreadable(path) {
+    if !disk::is_unreadable(path) {
         return Ok(());
     }
     let remedy = "make it readable, or use an image that runs as the owner of that path or as root";
@@ -230,7 +231,7 @@ pub(crate) fn restore(
         (_, None) => None,
     };
     if let Some(obstacle) = obstacle {
-        folder::empty(&saved)?;
+        disk::empty(&saved)?;
         return Ok(Resumed { notes: vec![logged(obstacle)?], ..Resumed::default() });
     }
     let streams = manifest.streams.restore(&saved, &output)?;
@@ -300,8 +301,8 @@ fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Resul
         let path = work.path.join(name);
         if is_replaced(name) {
             replaced.insert(name.to_owned());
-        } else if folder::is_cache(&path) || path.is_symlink() || listing::contents(&path).is_empty() {
-            folder::remove_any(&path)?;
+        } else if wanted::is_cache(&path) || path.is_symlink() || listing::contents(&path).is_empty() {
+            disk::remove_any(&path)?;
         }
     }
     for part in [SCRATCH, OUTPUTS].map(|name| saved.join(name)).iter().filter(|part| part.exists()) {
@@ -310,11 +311,11 @@ fn repeat_changes(saved: &Path, manifest: &Manifest, work: &Folder) -> io::Resul
             if part.ends_with(OUTPUTS) && (work.is_named(&name) || !originals.contains_key(&*name)) {
                 overwritten.push(name);
             } else {
-                folder::remove_any(&part.join(&name))?;
+                disk::remove_any(&part.join(&name))?;
                 replaced.insert(name);
             }
         }
-        folder::merge(part, &work.path)?;
+        disk::merge(part, &work.path)?;
     }
     work.note_unseen(&overwritten);
     let replaced = name_some(&Vec::from_iter(replaced)).map(|names| {

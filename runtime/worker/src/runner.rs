@@ -24,9 +24,9 @@ use crate::{
     checkpoints::last::{self, Last},
     clock,
     command::{Invocation, Task},
-    diagnosis,
+    diagnosis, disk,
     family::Family,
-    folder::{self, Folder, Written},
+    folder::{Folder, Written},
     messages::{Details, Outcome, heartbeat, new_id},
     process::{Ended, Halt, NOT_FOUND, Process, note},
     refused_hosts,
@@ -82,7 +82,7 @@ pub(crate) fn take_over(settings: Settings) -> io::Result<Shared> {
     // A worker that has filled the disk must not start with a full one.
     ["work", "output", "checkpoint", "restored", "copies", "supplies"]
         .iter()
-        .try_for_each(|name| folder::empty(&shared.path(name)))?;
+        .try_for_each(|name| disk::empty(&shared.path(name)))?;
     Ok(shared)
 }
 
@@ -182,7 +182,7 @@ impl Runner<'_> {
             let halt = state.running.and_then(|running| running.halt);
             state.finish(outcome).map(|()| halt)
         })?;
-        ["output", "checkpoint"].iter().try_for_each(|name| folder::empty(&shared.path(name)))?;
+        ["output", "checkpoint"].iter().try_for_each(|name| disk::empty(&shared.path(name)))?;
         self.folder.iter_mut().for_each(|folder| Arc::make_mut(folder).clear(&written));
         if matches!(halt, Some(Halt::DiskLimit | Halt::Cancel)) {
             // Its temporary files must not wait for the next task, which reports it if they can't be removed.

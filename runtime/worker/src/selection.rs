@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{folder, listing::Listing};
+use crate::{disk, listing::Listing};
 
 /// About the bytes that a file takes besides its contents.
 const OVERHEAD: u64 = 1 << 10;
@@ -20,7 +20,7 @@ pub(crate) fn keep_fitting(
     let mut left_out = BTreeSet::new();
     for name in ranked(files, is_input) {
         match room.checked_sub(files[name].size + OVERHEAD) {
-            Some(left) if !folder::is_unreadable(&root.join(name)) => *room = left,
+            Some(left) if !disk::is_unreadable(&root.join(name)) => *room = left,
             Some(_) | None => drop(left_out.insert(name.clone())),
         }
     }

@@ -15,7 +15,7 @@ use std::{
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, futimens, utimensat};
 use system::files::Stamp;
 
-use crate::{folder, input::Extent, sudo};
+use crate::{disk, input::Extent, sudo};
 
 /// The longest tick of the clock with which Linux stamps files.
 const TICK: Duration = Duration::from_millis(11);
@@ -126,7 +126,7 @@ impl Snapshot {
     /// Returns the folders whose contents it couldn't record.
     pub(crate) fn unreadable_folders(&self) -> Vec<PathBuf> {
         let folders = self.entries.iter().filter(|(_, (state, _))| state.file.is_none());
-        folders.map(|(path, _)| PathBuf::from(path)).filter(|path| folder::is_unreadable(path)).collect()
+        folders.map(|(path, _)| PathBuf::from(path)).filter(|path| disk::is_unreadable(path)).collect()
     }
 
     pub(crate) fn can_restore(&self, path: &Path) -> bool {
@@ -215,7 +215,7 @@ fn make_writable(folder: &Path) -> io::Result<()> {
 fn remove(path: &Path, keeps_folder: bool) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() && keeps_folder => make_writable(path),
-        Ok(found) if found.is_dir() => folder::remove(path),
+        Ok(found) if found.is_dir() => disk::remove(path),
         Ok(_) => fs::remove_file(path).or_else(|error| sudo::remove_if_denied(path, error)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),

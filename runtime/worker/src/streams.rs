@@ -8,7 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{archive::STREAMS, delta::STREAMS as FOLDER, folder, parcel::Item, process, result};
+use crate::{archive::STREAMS, delta::STREAMS as FOLDER, disk, parcel::Item, process, result};
 
 /// Where a task's own output begins. The default stands for a checkpoint of an earlier version, which has none of it.
 #[derive(Default, Clone, Copy, Serialize, Deserialize)]
@@ -49,5 +49,5 @@ pub(crate) fn items(output: &Path) -> impl Iterator<Item = Item> {
 /// Removes the streams from an unpacked checkpoint.
 fn discard(saved: &Path) -> io::Result<()> {
     let path = saved.join(FOLDER);
-    if path.exists() { folder::remove_any(&path) } else { Ok(()) }
+    if path.exists() { disk::remove_any(&path) } else { Ok(()) }
 }

@@ -9,7 +9,7 @@ use std::{
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use tree::{Kind, Source};
 
-use crate::{folder::is_cache, result::name_some};
+use crate::{result::name_some, wanted::is_cache};
 
 /// The folders at the top that belong to the system, to installed packages or to the worker.
 const SYSTEM: [&str; 16] = [

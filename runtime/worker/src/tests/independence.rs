@@ -52,7 +52,7 @@ fn locally(input: &Path, script: &str, task: u32) -> String {
     archive::unpack(fs::File::open(input).unwrap(), copy.path()).unwrap();
     let output =
         Command::new("sh").args(["-c", script]).env("TOMBOLO_TASK", task.to_string()).current_dir(&copy).output();
-    folder::empty(copy.path()).unwrap();
+    disk::empty(copy.path()).unwrap();
     String::from_utf8(output.unwrap().stdout).unwrap()
 }
 
