@@ -39,8 +39,9 @@ const KEYS: [(&str, &[&str]); 14] = [
     (
         "deploy",
         &[
-            "{ resources: { reservations: { devices: [{ driver: nvidia, count: 1, capabilities: [gpu] }] } } }",
-            "{ resources: { reservations: { devices: [{ capabilities: [gpu], count: 1, driver: nvidia }] } } }",
+            // Single replicas would share their GPU, and the order of their services would name the workload.
+            "{ replicas: 2, resources: { reservations: { devices: [{ driver: nvidia, count: 1, capabilities: [gpu] }] } } }",
+            "{ replicas: 2, resources: { reservations: { devices: [{ capabilities: [gpu], count: 1, driver: nvidia }] } } }",
             "{ restart_policy: { condition: on-failure, max_attempts: 3 } }",
         ],
     ),
