@@ -47,8 +47,8 @@ fn card(number: u32, folder: &Path) -> Option<Card> {
     // firmware has reserved more for them.
     let has_chips = ["mem_info_vram_vendor", "mem_busy_percent"].iter().any(|file| folder.join(file).exists());
     let shares_memory = !has_chips && bytes("gtt_total") > own_memory;
-    let with_shared = |own: Option<u64>, name| Some(own? + bytes(name).filter(|_| shares_memory).unwrap_or(0));
-    let memory = with_shared(own_memory, "gtt_total");
+    let memory = if shares_memory { bytes("gtt_total") } else { own_memory };
+    let shared_use = bytes("gtt_used").filter(|_| shares_memory).unwrap_or(0);
     // Most cards state no name. Their PCI id still tells models apart.
     let model = text("product_name").and_then(|name| crate::model(&name));
     let model = model.or_else(|| crate::model(&format!("{} GPU {}", vendor.title(), text("device")?)));
@@ -68,7 +68,7 @@ fn card(number: u32, folder: &Path) -> Option<Card> {
         },
         usage: GpuUsage {
             busy_percent: value(&folder.join("gpu_busy_percent")),
-            memory_used: with_shared(bytes("vram_used"), "gtt_used"),
+            memory_used: bytes("vram_used").map(|own| own + shared_use),
             celsius: millidegrees.and_then(|millidegrees| u16::try_from(millidegrees / 1000).ok()),
         },
     })

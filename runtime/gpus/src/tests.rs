@@ -226,7 +226,7 @@ async fn a_gpu_in_amds_processor_has_the_machines_memory_and_lists_its_processes
         .with("sys/class/drm/renderD128/device/mem_info_gtt_total", "17179869184")
         .with("sys/class/kfd/kfd/proc/77/vram_51826", "4096");
     let survey = machine.survey().await;
-    assert_eq!(lines(&survey), ["amd.com/gpu=0: 1 × AMD GPU 0x1586, 17 GiB"]);
+    assert_eq!(lines(&survey), ["amd.com/gpu=0: 1 × AMD GPU 0x1586, 16 GiB"]);
     let process = crate::Process { device: "amd.com/gpu=0".to_owned(), id: 77, memory: 4096 };
     assert_eq!(crate::drm::processes(machine.0.path(), &survey.devices), [process]);
 
