@@ -33,7 +33,7 @@ async fn every_command_refuses_amounts_that_cannot_have_been_meant() {
     for (command, suggestion) in [
         ("lend --memory 8", "8Gi"),
         ("lend --limit storage=512", "512Mi"),
-        ("submit --image a --gpu 0.5", "0 or 1"),
+        ("submit --image a --gpu 0.5", "write 1"),
         ("job run --cpu 4Gi true", "whole cores"),
         ("job retry a --disk 20", "20Gi"),
         ("reserve a --memory 8", "8Gi"),
