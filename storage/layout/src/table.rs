@@ -6,7 +6,7 @@ use daemon_schema::{JobRecord, TaskResult};
 
 use super::{Redaction, record::recorded_values};
 
-/// The start of every table. The column `input` follows, then one for each named list of values, and then [`USAGE`].
+/// The start of every table. The column `input` follows, then one for each named list of values, and then those of usage.
 pub const HEADER: &str = "task\tvalue\texit\tprovider\tstart\tseconds\tpeak_memory\tinterruptions\tnotes";
 const INPUT: &str = "input";
 /// The last columns.
