@@ -156,7 +156,7 @@ def test_files_outside_of_volumes_survive_an_exit(mira):
     script = "echo run >>/tmp/runs; cat /tmp/runs; exit 1"
     mira.submit(f"services: {{main: {{image: @tools, command: [sh, -c, '{script}']}}}}", wait=False)
     assert mira.attempt("wait", "app").returncode != 0
-    mira("cp", "app:/tmp/runs", "runs")
+    assert mira.attempt("cp", "app:/tmp/runs", "runs").returncode == 0
     assert mira.read("runs") == "run"
     eventually(lambda: mira("start", "app"))
     eventually(lambda: mira("logs", "app").split().count("run") == 3)
@@ -165,7 +165,9 @@ def test_files_outside_of_volumes_survive_an_exit(mira):
 def test_a_log_has_all_of_many_short_lines(mira):
     mira.submit("services: {main: {image: @tools, command: [seq, '100000']}}", wait=False)
     mira("wait", "app")
-    assert mira("logs", "app").split() == [str(number) for number in range(1, 100001)]
+    # A provider may add lines of its own.
+    numbers = [line for line in mira("logs", "app").splitlines() if line.isdigit()]
+    assert numbers == [str(number) for number in range(1, 100001)]
 
 
 def test_the_owner_s_work_preempts_a_guest_which_saves_and_returns(mira, lender):
