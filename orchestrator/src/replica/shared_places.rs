@@ -236,7 +236,7 @@ impl SharedPlaces {
             }
             ToOrchestrator::Place { place: data, .. } => place.data = Some(data),
             ToOrchestrator::InCluster { .. } | ToOrchestrator::Lasts { .. } => place.grant.push(message.clone()),
-            // Each member goes on by itself.
+            // Each member continues on its own.
             ToOrchestrator::LookedUp { local: None, .. }
             | ToOrchestrator::Failed { .. }
             | ToOrchestrator::Ended { .. } => {

@@ -39,7 +39,7 @@ pub fn remember(id: IntentId, new: Paths) -> anyhow::Result<()> {
     file.write_json(&paths).with_context(|| format!("cannot write {}", file.path().display()))
 }
 
-/// Returns whether files have ever come home to a path.
+/// Returns whether files have ever been downloaded to a path.
 pub fn has_come_home(path: &Path) -> bool {
     folder_of(path).is_ok_and(|folder| folder.exists())
 }
@@ -52,7 +52,7 @@ fn paths_file(id: IntentId) -> anyhow::Result<SmallFile> {
     Ok(SmallFile::new(state_folder()?.join(format!("{id}.json"))))
 }
 
-/// Returns the file for what has come home from a volume. A volume that starts empty again gets a new one.
+/// Returns the file that lists the downloads from a volume. A volume that starts empty again gets a new one.
 pub(super) fn known_file(path: &Path, volume: &Volume, mount: &Mounted) -> anyhow::Result<SmallFile> {
     let name = Digest::of(format!("{} {}", volume.names().1, mount.created_at.0).as_bytes());
     Ok(SmallFile::new(folder_of(path)?.join(format!("{name}.json"))))
