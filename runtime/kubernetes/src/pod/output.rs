@@ -12,13 +12,15 @@ use kube::api::LogParams;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::status;
+
 /// Pause before a stream that the server has closed is opened again.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Longest time at the start of a line.
 const MAX_STAMP: usize = 64;
 
-/// Copies the output of one container until the pod is gone. API servers close the stream from time to time, and don't
-/// tell standard output from errors.
+/// Copies the output of one container until the pod is gone, or has finished and all its lines are here. API servers close the
+/// stream from time to time, and don't tell standard output from errors.
 pub(crate) async fn copy(
     pods: Api<Pod>,
     name: String,
@@ -29,10 +31,11 @@ pub(crate) async fn copy(
     let mut output = Lines::new(logs, LogStream::Stdout);
     let mut stamped = Stamped::default();
     loop {
-        pod.borrow_and_update();
+        // A stream that was opened earlier may end before the container's last lines.
+        let is_last = pod.borrow_and_update().as_deref().is_some_and(status::has_finished);
         let parameters = LogParams {
             container: Some(container.clone()),
-            follow: true,
+            follow: !is_last,
             timestamps: true,
             since_time: stamped.last,
             ..LogParams::default()
@@ -49,6 +52,9 @@ pub(crate) async fn copy(
                 stream.consume_unpin(length);
             }
             stamped.resume();
+        }
+        if is_last {
+            return;
         }
         // A container that has ended starts again only after a change. The server also closes streams of others.
         if matches!(timeout(RETRY_PAUSE, pod.changed()).await, Ok(Err(_))) {

@@ -71,8 +71,13 @@ pub(crate) fn is_ready(pod: &Pod) -> bool {
 
 /// Returns whether a pod has ended, or is ending.
 pub(crate) fn has_ended(pod: &Pod) -> bool {
+    pod.metadata.deletion_timestamp.is_some() || has_finished(pod)
+}
+
+/// Returns whether all containers of a pod have exited for good.
+pub(super) fn has_finished(pod: &Pod) -> bool {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    pod.metadata.deletion_timestamp.is_some() || matches!(phase, Some("Succeeded" | "Failed"))
+    matches!(phase, Some("Succeeded" | "Failed"))
 }
 
 fn has_ready(status: &PodStatus) -> bool {
@@ -184,8 +189,7 @@ pub(super) fn is_preempted(pod: &Pod) -> bool {
 
 /// Returns whether the containers of a pod may be running.
 pub(super) fn may_run(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    has_started(pod) && !has_terminated(pod) && !matches!(phase, Some("Succeeded" | "Failed"))
+    has_started(pod) && !has_terminated(pod) && !has_finished(pod)
 }
 
 /// Returns whether the scheduler finds no machine for a pod.

@@ -108,7 +108,7 @@ impl PodTask {
         self.remove_objects().await;
         Neighbours::forget(cluster, key);
         cluster.pods.forget(key);
-        self.finish_output().await;
+        self.finish_output(follow::LAST_LINES_TIMEOUT).await;
         lifecycle.report(Status::Stopped).await;
     }
 

@@ -1,6 +1,7 @@
 //! The output of containers in the log of their workload.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use driver::Status;
 use driver::backend::Backend as _;
@@ -66,6 +67,17 @@ async fn last_lines_of_a_job_are_there_when_its_end_is_reported() {
     provider.kubelet.exit(&pod, 3);
     provider.end(WEB).await;
     assert_eq!(lines(&provider, 0).await, ["broken"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn end_of_a_job_is_reported_after_the_last_line_of_a_slow_stream() {
+    let (provider, pod) = Provider::running(job()).await;
+    provider.api.delay_logs(Duration::from_secs(1));
+    let printed: Vec<_> = (1..=10).map(|number| number.to_string()).collect();
+    printed.iter().for_each(|text| provider.api.print(&pod, "main", text));
+    provider.kubelet.exit(&pod, 0);
+    provider.end(WEB).await;
+    assert_eq!(lines(&provider, 0).await, printed);
 }
 
 #[tokio::test(start_paused = true)]

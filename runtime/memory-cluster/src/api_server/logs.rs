@@ -21,6 +21,8 @@ pub(super) struct Logs {
     lines: BTreeMap<(String, String), Vec<(Timestamp, String)>>,
     /// How often the server has closed all streams.
     closings: usize,
+    /// The time that the server takes for each line.
+    delay: Option<Duration>,
 }
 
 impl ApiServer {
@@ -38,6 +40,11 @@ impl ApiServer {
     /// Closes all streams of output, as API servers do from time to time.
     pub fn close_logs(&self) {
         self.logs.send_modify(|logs| logs.closings += 1);
+    }
+
+    /// Makes each line of output take some time, as at a busy kubelet.
+    pub fn delay_logs(&self, delay: Duration) {
+        self.logs.send_modify(|logs| logs.delay = Some(delay));
     }
 
     pub(super) fn log(self: Arc<Self>, path: &str, query: &Query) -> Result<Response<Body>, Refusal> {
@@ -69,6 +76,10 @@ impl ApiServer {
                         next += 1;
                         if time < since {
                             continue;
+                        }
+                        let delay = logs.borrow().delay;
+                        if let Some(delay) = delay {
+                            tokio::time::sleep(delay).await;
                         }
                         let line = if has_times { format!("{time:.9} {text}\n") } else { format!("{text}\n") };
                         return Some((Ok(Frame::data(Bytes::from(line))), next));

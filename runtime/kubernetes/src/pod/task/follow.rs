@@ -19,8 +19,10 @@ use crate::cluster::errors::message;
 use crate::pod::status::{self, Meaning};
 use crate::pod::{Workload, output, report};
 
-/// Time for the last lines of a pod that has ended.
-const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for the last lines of a pod that is lost or removed, whose output has no known end.
+pub(super) const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for the rest of the output of a finished pod. A busy kubelet sends about 10,000 lines a second, and keeps 10 MB.
+const WHOLE_OUTPUT_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long a pod waits for capacity on the machine whose capacity was sold.
 const PLACEHOLDER_TIMEOUT: Duration = Duration::from_secs(10);
 const PREEMPTED: &str = "the cluster has preempted the workload's pod, because the cluster's owner needs the machine";
@@ -147,7 +149,8 @@ impl PodTask {
                 }
             }
         };
-        self.finish_output().await;
+        let has_finished = pod.borrow().as_deref().is_some_and(status::has_finished);
+        self.finish_output(if has_finished { WHOLE_OUTPUT_TIMEOUT } else { LAST_LINES_TIMEOUT }).await;
         match ended {
             Err(Ended::Failure(reason)) if is_preempted => {
                 logs.note(reason.text());
@@ -162,10 +165,10 @@ impl PodTask {
         }
     }
 
-    /// Waits a moment for the last lines of a pod that has ended, and stops copying its output.
-    pub(super) async fn finish_output(&self) {
+    /// Waits for the last lines of a pod that has ended, and stops copying its output.
+    pub(super) async fn finish_output(&self, limit: Duration) {
         let outputs = std::mem::take(&mut *self.outputs.lock());
-        let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, join_all(outputs)).await;
+        let _ = tokio::time::timeout(limit, join_all(outputs)).await;
     }
 
     /// Waits until the containers of a pod that the cluster is removing have exited, for at most their grace period.
