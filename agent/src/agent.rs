@@ -97,6 +97,7 @@ impl Agent {
         // Federation starts first, because it provides the credentials; managers that depend on others start last.
         let started = routed(route::federation, |out| self.managers.federation.start(now, starts, out));
         self.managers.library.start(now, starts);
+        self.managers.handover.start(starts);
         self.deliver(now, started, &mut batch);
         self.announce_identity(now, Vec::new());
 

@@ -160,6 +160,10 @@ pub enum Command {
     Library(library::Command),
     /// Keep or delete mounted folders.
     Folders(library::FolderCommand),
+    /// Change this member's copy of its jobs at the lab's node.
+    Handover(handover::Command),
+    /// Note what the results of jobs take on this node's disk; no operator gives this command.
+    MeasureResults(orchestrator::messages::ResultSizes),
     /// Store a report of the gateway; no operator gives this command.
     Gateway {
         /// A partner that uses HTTP.
@@ -180,6 +184,8 @@ pub enum CommandResponse {
     Discovered(Box<discovery::messages::Discovered>),
     /// The result of offering, reserving, purchasing or releasing.
     Rear(rear::messages::CommandResponse),
+    /// The report has been taken.
+    Noted,
     /// The contract is renewed.
     Renewed,
     /// The token for a new node.

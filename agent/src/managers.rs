@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kernel::{ClockCorrection, Manager as _, NodeId, Rng, Time, Wake};
 use manager_messages::Borrower;
-use rear_proto::{RecordError, Table, local::NodeIdentity};
+use rear_proto::{RecordError, Table, local::NodeIdentity, user::UserName};
 
 use crate::{
     config::Config,
@@ -91,6 +91,8 @@ managers! {
     Vfabric: vfabric,
     /// Intents.
     Orchestrator: orchestrator => *,
+    /// A member's copy of its jobs at the lab's node.
+    Handover: handover => *,
 }
 
 impl Managers {
@@ -100,6 +102,18 @@ impl Managers {
         let instance =
             self.vfabric.provider().with_data().find(|instance| !self.rear.keeps_data(&instance.allocation))?;
         Some(instance.workload)
+    }
+
+    /// At a lab's node: returns what a member's copy of its user's jobs lacks, and the copy's next mark.
+    pub fn changes_for_member(
+        &self,
+        user: Option<UserName>,
+        after: Option<handover::Mark>,
+    ) -> (orchestrator::UserChanges, handover::Mark) {
+        let since = after.filter(|mark| mark.is_of_same_run(&self.handover.own_mark(0))).map(|mark| mark.change);
+        let changes = self.orchestrator.changes_of(user, since);
+        let mark = self.handover.own_mark(changes.latest);
+        (changes, mark)
     }
 
     /// Gives REAR and Contract what each other's rows say about workloads' data. Call this before the two start.
@@ -154,6 +168,7 @@ impl Managers {
         config.orchestrator.becomes_overdue = config.rear.becomes_overdue();
 
         Self {
+            handover: handover::Manager::new(identity.signer.clone(), config.rear.restore),
             orchestrator: orchestrator::Manager::new(config.orchestrator, me),
             rear: rear::Manager::new(config.rear, me, identity.domain),
             discovery: discovery::Manager::new(config.discovery, identity.clone(), rng.fork()),
@@ -177,6 +192,7 @@ impl Managers {
                 self.rear.restore(table, key, value)
             }
             Table::Starts if library::Folders::is_own_row(key) => self.library.restore(table, key, value),
+            Table::Starts if handover::Manager::is_own_row(key) => self.handover.restore(key, value),
             Table::Starts => Ok(()),
             Table::Intents | Table::Ended | Table::Tasks => self.orchestrator.restore(table, key, value),
             Table::Flavours | Table::Allocations | Table::Ratings => self.rear.restore(table, key, value),

@@ -10,7 +10,12 @@
 
 use kernel::{OutgoingRequestId, RequestId, Span, Ticket};
 use manager_messages::{ToContract, ToDiscovery, ToFederation, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
-use rear_proto::{Request, Response, Row, Trace, fabric::FabricResponseMessage, flavour::Party, story::Action};
+use rear_proto::{
+    Request, Response, Row, Trace,
+    fabric::FabricResponseMessage,
+    flavour::Party,
+    story::{Action, StepDetails},
+};
 use vfabric::messages::Target;
 
 use crate::{
@@ -38,6 +43,7 @@ pub(crate) enum ManagerInput {
     Network(network::Input),
     Vfabric(vfabric::Input),
     Orchestrator(Box<orchestrator::Input>),
+    Handover(Box<handover::Input>),
 }
 
 /// The result of routing an effect.
@@ -109,6 +115,12 @@ manager_messages! {
     ToFederation => Federation federation,
 }
 
+impl From<StepDetails> for Destination {
+    fn from(details: StepDetails) -> Self {
+        Self::Manager(ManagerInput::Orchestrator(Box::new(orchestrator::Input::StepDetails(details))))
+    }
+}
+
 pub(crate) fn orchestrator(effect: orchestrator::Effect, out: &mut Vec<Destination>) {
     use orchestrator::{Effect as E, messages::Order};
     let last = match effect {
@@ -134,6 +146,7 @@ pub(crate) fn rear(effect: rear::Effect, out: &mut Vec<Destination>) {
         E::Contract(message) => message.into(),
         E::Vfabric(message) => message.into(),
         E::Orchestrator(message) => message.into(),
+        E::StepDetails(details) => details.into(),
         E::Vacate { allocation, notice } => {
             Destination::Manager(ManagerInput::Vfabric(vfabric::Input::Vacate { allocation, notice }))
         }
@@ -187,6 +200,7 @@ pub(crate) fn contract(effect: contract::Effect, out: &mut Vec<Destination>) {
             Destination::SendRequest { sender: Sender::Contract, request_id, to, request, deadline, trace }
         }
         E::Reply { ticket, answer } => Destination::Reply { ticket, answer },
+        E::StepDetails(details) => details.into(),
         E::Closed { contract } => {
             out.push(ToNetwork::Closed { contract }.into());
             ToVfabric::Closed { contract }.into()
@@ -229,6 +243,16 @@ pub(crate) fn library(effect: library::Effect, out: &mut Vec<Destination>) {
         E::RemoveFolders(request_id) => Destination::Output(Output::RemoveFolders(request_id)),
         E::AskPartner(id, subscription) => Destination::Output(Output::AskLibrary(id, subscription)),
         E::Changed { manifest } => Destination::Output(Output::Changed(Watch::Revision(manifest))),
+    };
+    out.push(last);
+}
+
+pub(crate) fn handover(effect: handover::Effect, out: &mut Vec<Destination>) {
+    use handover::Effect as E;
+    let last = match effect {
+        E::Respond(ticket) => Destination::Output(Output::Respond { ticket, result: Ok(CommandResponse::Noted) }),
+        E::Keep(row) => Destination::Row(row),
+        E::Changed(intent) => Destination::Output(Output::Changed(Watch::Intent(intent))),
     };
     out.push(last);
 }

@@ -1,9 +1,15 @@
 //! The inputs and effects of the Contract Manager.
 
+use std::fmt::Display;
+
 use kernel::{AllocationId, ContractId, NodeId, OutgoingRequestId, Span, Ticket};
 use manager_messages::{PeerOutcome, ToContract, ToDiscovery, ToFederation, ToNetwork, ToRear, ToVfabric};
 use rear_proto::{
-    Refusal, Request, Response, Row, Trace, flavour::Party, local::Caller, story::Action, unused::UnusedSale,
+    Refusal, Request, Response, Row, Trace,
+    flavour::Party,
+    local::Caller,
+    story::{Action, StepDetails},
+    unused::UnusedSale,
 };
 
 /// The time of the input that is being handled, and the effects that it has had so far.
@@ -108,6 +114,8 @@ pub enum Effect {
     Keep(Row),
     /// Records a completed step of a story.
     StepDone(Trace, Action),
+    /// Records what a completed step has carried.
+    StepDetails(StepDetails),
 }
 
 /// The envelope of another node's request; see [`Input::PeerRequest`].
@@ -122,4 +130,12 @@ pub(crate) struct Incoming {
 /// Tells REAR how another node has behaved, for its rating.
 pub(crate) fn rate(cx: &mut Context<'_>, peer: NodeId, outcome: PeerOutcome) {
     cx.emit(Effect::Rear(ToRear::PeerObserved { peer, outcome }));
+}
+
+/// Records a completed step with what it has carried.
+pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action, values: &[(&str, &dyn Display)]) {
+    cx.emit(Effect::StepDone(trace, action));
+    if let Some(details) = StepDetails::new(trace, action, values) {
+        cx.emit(Effect::StepDetails(details));
+    }
 }

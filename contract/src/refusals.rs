@@ -38,8 +38,11 @@ pub(crate) fn full_disk_of(node: &NodeId) -> Refusal {
 
 /// Returns the refusal for this node's user when this node's own disk is nearly full.
 pub(crate) fn full_disk_here(me: &NodeId) -> Refusal {
-    let text =
-        format!("the disk of the borrower (this node, {me}) is nearly full; free some space to place new orders");
+    // A lab's members read this on their own machines, so it can't say "this node".
+    let text = format!(
+        "the disk of the borrower, node {}, is nearly full; free some space there to place new orders",
+        me.short()
+    );
     Refusal::new(Code::Storage, text)
 }
 

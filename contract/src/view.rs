@@ -46,6 +46,8 @@ impl Part {
 pub struct ReservationView {
     /// The order's key.
     pub id: Key,
+    /// The id of the borrower's request, which is the same at every hop.
+    pub request: Key,
     /// The reserved flavour.
     pub flavour: FlavourId,
     /// The reserved part of the flavour.
@@ -93,6 +95,8 @@ pub struct ContractView {
     pub digest: Digest,
     /// The key of its order.
     pub key: Key,
+    /// The id of the borrower's request, which is the same at every hop.
+    pub request: Key,
     pub buyer: NodeId,
     pub seller: NodeId,
     /// The flavour sold.
@@ -180,6 +184,7 @@ impl From<&ContractEntry> for ContractView {
             id: entry.id,
             digest: entry.digest,
             key: order.key,
+            request: order.request_id(),
             buyer: order.buyer,
             seller: order.seller,
             flavour: order.flavour,
@@ -214,6 +219,7 @@ impl ReservationView {
         let left = if state == ReservationState::Held { now.until(hold.lapses) } else { Span::ZERO };
         Some(Self {
             id: name.key,
+            request: order.request_id(),
             flavour: order.flavour,
             partition: order.partition,
             buyer: name.buyer,

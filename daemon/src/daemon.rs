@@ -14,7 +14,7 @@ use daemon_views::{listings::Listing, stored_listings::StoredListings};
 use daemon_volumes::{Backups, Providers};
 use futures::future::BoxFuture;
 use kernel::NodeId;
-use tokio::net::TcpListener;
+use tokio::{net::TcpListener, sync::watch};
 
 use crate::{
     MIB,
@@ -22,7 +22,7 @@ use crate::{
     containers,
     machine::{self, Machine},
     node::RunningNode,
-    port_mapping,
+    notifications, port_mapping,
 };
 
 /// How long a stopping daemon tries to save its listings: on a full disk, the agent may answer nothing.
@@ -86,6 +86,7 @@ impl Daemon {
             repaired().iter().for_each(|warning| tracing::warn!("{warning}"));
             let listings = StoredListings::new(node.agent_handle.clone(), machine.store, Arc::clone(&machine.clock));
             node.spawn(listings.clone().save_regularly());
+            let (warning_sender, unsent_notifications) = watch::channel(None);
             let parts = api::Parts {
                 tokens,
                 agent: node.agent_handle.clone(),
@@ -111,13 +112,16 @@ impl Daemon {
                     expose: node.expose.clone(),
                     data: data.path().to_owned(),
                     repaired: Arc::clone(&repaired),
+                    unsent_notifications,
                     cluster: node.cluster.clone().map(|provider| Arc::new(provider) as _),
                     control,
                     program: ::system::program::path().unwrap_or_default(),
                 }),
             };
-            serve_api(listener, api::State::new(parts), &config, &node).await?;
+            let state = api::State::new(parts);
+            serve_api(listener, state.clone(), &config, &node).await?;
             data.write_api_address(&format!("http://{api}\n"))?;
+            notifications::start(&node, &config, state, warning_sender);
             let id = node.id;
             let addresses = node.addresses.clone();
             let agent_handle = node.agent_handle.clone();
@@ -187,6 +191,7 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
         node.spawn(engine.forward(agent()));
     }
     node.spawn(node.jobs.clone().clean());
+    node.spawn(node.jobs.clone().measure_regularly());
     node.spawn(Arc::clone(&machine.bundles).clean_regularly(agent()));
     if let Some(library) = node.library.clone() {
         let kept_share = config.library.kept_share;

@@ -12,6 +12,7 @@
 //! | `executors.rs` | hands each output to its executor |
 //! | `workloads.rs`, `borrowers.rs` | pass workloads to their driver, and name their borrowers |
 //! | `outside_use.rs` | reports what the owner's other programs use |
+//! | `notifications.rs` | runs the operator's command when a job ends, or a problem appears or goes |
 //! | `port_mapping.rs` | keeps a node that only borrows from asking its router for a port |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
@@ -49,6 +50,7 @@ pub mod holdings;
 pub mod init;
 mod machine;
 pub mod node;
+mod notifications;
 pub mod old_files;
 mod outside_use;
 mod port_mapping;

@@ -20,6 +20,7 @@ use daemon_host::{
 };
 use daemon_library::WorkloadLibrary;
 use daemon_metrics::Metrics;
+use daemon_views::activity_log::ActivityLog;
 use kernel::Reach;
 use ledger::{
     commit::{Committer, Settings},
@@ -140,7 +141,7 @@ pub(crate) async fn open(
         port_binder: Arc::new(HostPorts(config.expose)),
         decode_pool: DecodePool::default(),
         seed: rand::random(),
-        observer: machine.metrics.observe(observer),
+        observer: machine.metrics.observe(Box::new(ActivityLog::new(observer))),
         failpoint: Failpoint::from_env(),
     };
     Ok((platform, machine))

@@ -40,6 +40,7 @@ use crate::{
     MIB,
     cluster::{Connected, Provider},
     executors::Executors,
+    notifications::Outbox,
     old_files::OldFiles,
     workloads::{Names, Policy, WorkloadExecutor},
 };
@@ -119,6 +120,8 @@ pub struct RunningNode {
     pub(crate) fluidos: StoredMap<NodeId, daemon_fluidos::Book>,
     /// The ports that its user has opened to other machines.
     pub(crate) public_ports: PublicPorts,
+    /// Its notifications, which start later.
+    pub(crate) outbox: Outbox,
     /// Its library.
     pub library: Option<Library>,
     /// The addresses on which it accepts other nodes, each with its peer id.
@@ -162,6 +165,7 @@ impl RunningNode {
             let public_ports = PublicPorts::new(config.expose, maps.open(Prefix::OPEN_PORTS)?, agent_handle.clone());
             let saved_services = maps.open(Prefix::SERVICES)?;
             let fluidos = maps.open(Prefix::FLUIDOS)?;
+            let outbox = Outbox::new(maps.open(Prefix::NOTIFICATIONS)?);
             let cluster =
                 platform.cluster.map(|cluster| Provider::open(cluster, &config.runtime, &maps)).transpose()?;
             drop(rows);
@@ -325,6 +329,7 @@ impl RunningNode {
                 cluster,
                 fluidos,
                 public_ports,
+                outbox,
                 library,
                 addresses,
                 tasks,

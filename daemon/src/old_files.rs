@@ -1,4 +1,4 @@
-//! Imports the files in which 0.3 and earlier kept the state of contracts.
+//! Imports the files in which earlier versions kept the state of contracts, and a member's copy of its jobs at the lab's node.
 //!
 //! Their rows join the first batch of a run, and the files are removed once that is durable. The batch also has the digest of
 //! each file, so one that survives a crash is not imported again over later changes.
@@ -14,7 +14,7 @@ use anyhow::Context as _;
 use daemon_channels::accounts::StoredAccount;
 use daemon_fluidos::Book;
 use daemon_host::{host::AgentHandle, stored::Prefix};
-use durable::{SmallFile, atomic};
+use durable::{SmallFile, atomic, inventory::LAB_JOBS};
 use kernel::{AllocationId, ContractId, Digest, FlavourId};
 use kubernetes::liqo::ClusterId;
 use ledger::row::Tables;
@@ -59,6 +59,7 @@ impl OldFiles {
         import(file("cluster-flavours.json"), &|bytes| pairs::<FlavourId, Source>(Prefix::SOURCES, signer, bytes))?;
         import(file("liqo-contracts.json"), &|bytes| pairs::<ContractId, ClusterId>(Prefix::LIQO, signer, bytes))?;
         import(file("fluidos.json"), &|bytes| single::<Book>(Prefix::FLUIDOS, signer, signer.id(), bytes))?;
+        import(file(LAB_JOBS), &|bytes| lab_jobs(signer, bytes))?;
         for id in allocations(&accounts).with_context(|| accounts.display().to_string()).context(UNREADABLE)? {
             import(SmallFile::one_of(&accounts, id.to_string()), &|bytes| {
                 // A file that names another allocation would give a buyer the account of another.
@@ -105,6 +106,11 @@ fn pairs<K: Display + DeserializeOwned, V: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Option<Vec<Row>> {
     from_slice::<Vec<(K, V)>>(bytes).ok()?.iter().map(|(key, value)| prefix.row(signer, key, value).ok()).collect()
+}
+
+fn lab_jobs(signer: &Signer, bytes: &[u8]) -> Option<Vec<Row>> {
+    let intents: Vec<daemon_api::schema::Intent> = from_slice(bytes).ok()?;
+    intents.iter().map(|intent| handover::Manager::imported_row(signer, daemon_api::copy_of(intent)?)).collect()
 }
 
 /// Returns the allocations that have a file in a folder.

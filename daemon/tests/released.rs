@@ -124,9 +124,11 @@ async fn a_lab_starts_with_its_members_jobs() {
     for name in ["lab", "lab-server", "lab-member"] {
         opens_whole(name, LAB_STOPPED).await;
     }
-    let copy = fs::read(format!("{RELEASED}/lab-member/lab-jobs.json")).unwrap();
-    let jobs: Vec<api::schema::Intent> = serde_json::from_slice(&copy).unwrap();
-    assert_eq!(Vec::from_iter(jobs.iter().map(|job| job.name.as_str())), ["report", "sweep", "train"]);
+    let dir = copy_of("lab-member");
+    let (_node, api) = start(&DataDir::new(dir.path()), LAB_STOPPED).await;
+    let jobs: Vec<api::schema::Intent> = serde_json::from_value(get(api, "/v1/intents").await).unwrap();
+    let at_lab = jobs.iter().filter(|job| job.lab.is_some()).map(|job| job.name.as_str());
+    assert_eq!(std::collections::BTreeSet::from_iter(at_lab), ["report", "sweep", "train"].into());
 }
 
 #[tokio::test]

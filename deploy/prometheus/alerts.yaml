@@ -7,9 +7,17 @@ groups:
         for: 2m
         annotations: { summary: "{{ $labels.instance }} does not respond: run `tombolo doctor` there" }
       - alert: TomboloWarning
-        expr: tombolo_warning{kind!~"draining|intents|partners"} == 1
+        expr: tombolo_warning{kind!~"draining|intents|library|members|partners"} == 1
         for: 5m
         annotations: { summary: "A node has a problem ({{ $labels.kind }}): run `tombolo doctor` there" }
+      - alert: TomboloServerLost
+        expr: tombolo_lost_servers > 0
+        for: 5m
+        annotations: { summary: "Servers are not connected: `tombolo doctor` on {{ $labels.instance }} names them" }
+      - alert: TomboloLibraryFull
+        expr: tombolo_warning{kind="library"} == 1
+        for: 5m
+        annotations: { summary: "The library of {{ $labels.instance }} is running out of room: run `tombolo doctor` there" }
       - alert: TomboloCertificateEnds
         expr: tombolo_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         annotations: { summary: "A node's certificate ends within a week: start an issuer of its domain" }

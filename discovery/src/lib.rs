@@ -98,4 +98,5 @@ mod visibility;
 pub use config::Config;
 pub use manager::Manager;
 pub use messages::{Effect, Input};
+pub use offers::MemberRecord;
 pub use view::{CandidateView, EndpointView, PartnerQueryCounts};

@@ -87,6 +87,7 @@ impl Manager {
         self.advertiser.start(starts);
         self.digests.begin(starts, now + self.config.digest_shrink);
         self.searches.start(now);
+        self.offers.members.started = now;
         self.offers.drop_future(cx, &self.subscriptions);
         self.offers.sweep(cx, &self.subscriptions);
         // Without a provider, only the limit for the whole index applies.
@@ -109,6 +110,7 @@ impl Manager {
     fn endpoint_up(&mut self, cx: &mut Context<'_>, party: &Party, role: Role, realm: Realm) {
         self.peers.endpoints.up(cx.now, party.clone(), role, realm);
         self.peers.reached(&party.node);
+        self.offers.members.note_absence(cx, party.node, false);
         self.searches.node_connected(cx, &mut self.peers, &self.offers, party, realm);
         self.peers.drop_digest(&party.node);
         self.advertiser.node_connected(cx.now, &self.peers, &self.offers, party, role, realm);
@@ -208,7 +210,10 @@ impl Manager {
             }
             ToDiscovery::EndpointUp { party, .. } if party.node == self.offers.me() => {}
             ToDiscovery::EndpointUp { party, role, realm } => self.endpoint_up(cx, &party, role, realm),
-            ToDiscovery::EndpointDown { node } => self.endpoint_down(now, &node),
+            ToDiscovery::EndpointDown { node } => {
+                self.endpoint_down(now, &node);
+                self.offers.members.note_absence(cx, node, true);
+            }
             ToDiscovery::EndpointGone { node } => {
                 self.endpoint_down(now, &node);
                 self.peers.endpoints.forget(&node);

@@ -8,11 +8,13 @@
 //! | `search.rs`, `paths.rs` | the offers that match for a viewer, and the candidates for REAR |
 //! | `zones.rs` | what each partner may see and have |
 //! | `resolving.rs` | the next hop for the flavour id of an order |
+//! | `members.rs` | which members offer anything, as a supernode remembers it |
 //! | `catalogue.rs` | signed offers at a catalogue |
 
 mod catalogue;
 mod checks;
 mod inbox;
+mod members;
 mod paths;
 mod persistence;
 mod receive;
@@ -34,7 +36,8 @@ use rear_proto::{
     local::{Candidate, DomainSecret, NodeIdentity},
 };
 
-use self::{catalogue::Catalogue, inbox::Inbox, persistence::StoredCandidates};
+pub use self::members::MemberRecord;
+use self::{catalogue::Catalogue, inbox::Inbox, members::Members, persistence::StoredCandidates};
 pub(crate) use self::{
     catalogue::StoredOfferKey, checks::OfferSource, receive::SenderRole, search::Search, store::CompleteResponse,
 };
@@ -54,12 +57,13 @@ pub(crate) struct Offers {
     stored: StoredCandidates,
     catalogue: Catalogue,
     inbox: Inbox,
+    pub(crate) members: Members,
     /// Recently rejected offers, and why.
     rejected: VecDeque<(Candidate, String)>,
     changes: OfferChanges,
 }
 
-kernel::rebase!(Offers: index, stored, catalogue, inbox);
+kernel::rebase!(Offers: index, stored, catalogue, inbox, members);
 
 /// The offers that were changed or removed since the feeds and digests were last updated.
 #[derive(Debug, Default)]
@@ -78,6 +82,7 @@ impl Offers {
             stored: StoredCandidates::default(),
             catalogue: Catalogue::default(),
             inbox: Inbox::default(),
+            members: Members::default(),
             rejected: VecDeque::new(),
             changes: OfferChanges::default(),
         }

@@ -13,6 +13,7 @@ mod feed_messages;
 mod feeds;
 mod lending;
 mod limits;
+mod members;
 mod net;
 mod partner_cycles;
 mod paths;

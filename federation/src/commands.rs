@@ -29,6 +29,8 @@ pub enum OperatorCommand {
     InviteTemporary(Option<UserName>, Span),
     /// Withdraw all such tokens, or those of one user, and remove the nodes that have used them.
     RevokeTemporary(Option<UserName>),
+    /// Remove a user's nodes, invitations and limit. This needs an issuer if the user has nodes.
+    RemoveUser(UserName),
     /// Set this domain's description; partners receive it.
     Describe(Federator),
     /// Create a secret with which domains that are planned here can connect to this one. It replaces the previous

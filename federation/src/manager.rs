@@ -22,6 +22,7 @@ mod pool_commands;
 mod pools;
 mod reports;
 mod restore;
+mod users;
 mod views;
 
 use std::{collections::BTreeMap, sync::Arc};

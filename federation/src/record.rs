@@ -34,6 +34,8 @@ pub(crate) const PEERS: &[u8] = b"peers";
 pub(crate) const SECRET: &[u8] = b"secret";
 /// Prefix for the id of a removed node.
 pub(crate) const REVOKED: &[u8] = b"revoked/";
+/// Prefix for the id of a member whose name a supernode knows.
+pub(crate) const NAME: &[u8] = b"name/";
 /// Prefix for the name of a user who has a limit.
 pub(crate) const USER_LIMIT: &[u8] = b"user-limit/";
 /// Prefix for the id of a member that had a user when its certificate expired.
@@ -262,6 +264,12 @@ pub(crate) struct PeersRecord {
     pub(crate) peers: Vec<Party>,
 }
 
+/// The name of a member.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct NameRecord {
+    pub(crate) name: String,
+}
+
 /// A node that was removed, with the time until which the removal is remembered.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct RevokedRecord {
@@ -356,6 +364,7 @@ impl Record for ForeignRecord {}
 impl Record for OwnRecord {}
 impl Record for DescriptorRecord {}
 impl Record for PeersRecord {}
+impl Record for NameRecord {}
 impl Record for RevokedRecord {}
 impl Record for MemberRecord {}
 impl Record for TokenRecord {
@@ -375,6 +384,11 @@ pub(crate) fn descriptor(descriptor: &Signed<Descriptor>) -> Row {
 /// Creates the row of the members to connect to first.
 pub(crate) fn peers(peers: Vec<Party>) -> Row {
     Row::put(Table::Membership, PEERS, &PeersRecord { peers })
+}
+
+/// Creates or deletes the row of a member's name.
+pub(crate) fn member_name(node: &NodeId, name: Option<&str>) -> Row {
+    row(Table::Membership, NAME, node.as_bytes(), name.map(|name| NameRecord { name: name.to_owned() }).as_ref())
 }
 
 /// Creates or deletes the row of a removal.

@@ -66,6 +66,8 @@ kinds! {
     Ports = "ports", stops_work: false;
     /// No supernode of the domain is connected.
     Supernodes = "supernodes", stops_work: true;
+    /// A server of the domain is not connected.
+    Members = "members", stops_work: false;
     /// No supernode of a partner is connected.
     Partners = "partners", stops_work: false;
     /// A partner has ended a loan or the partnership, or has suspended this domain.
@@ -80,10 +82,14 @@ kinds! {
     Silence = "silence", stops_work: false;
     /// Kept data is overdue, has no known owner, or exceeds its limits.
     Data = "data", stops_work: false;
+    /// The library is running out of room.
+    Library = "library", stops_work: false;
     /// The container engine is missing, or has failed its trial.
     Engine = "engine", stops_work: true;
     /// A GPU is faulty, or an offer has GPUs that the machine can't supply.
     Gpus = "gpus", stops_work: false;
+    /// The command for notifications keeps failing.
+    Notifications = "notifications", stops_work: false;
     /// Files of the data directory were damaged or missing.
     Repaired = "repaired", stops_work: false;
 }

@@ -58,3 +58,23 @@ fn revoking_removes_the_members_and_admits_no_more() {
     assert_eq!(net.live(1), [2]);
     assert!(net.try_join(5, 1, &token).is_err());
 }
+
+#[test]
+fn removing_a_user_ends_only_that_users_members_and_invitations() {
+    let (mut net, shared) = with_temporary_members();
+    let ana = "ana".parse().unwrap();
+    let temporary = net.invite_with(1, OperatorCommand::InviteTemporary(Some(ana), DAY));
+    let used = net.invite_with(1, OperatorCommand::InviteUser(ana, DAY));
+    let open = net.invite_with(1, OperatorCommand::InviteUser(ana, DAY));
+    net.try_join(5, 1, &temporary).unwrap();
+    net.try_join(6, 1, &used).unwrap();
+    assert_eq!(net.nodes[&1].manager.nodes_of(ana).len(), 2);
+    assert_eq!(net.nodes[&1].manager.open_invitations_of(ana, net.now), 2);
+
+    net.done(1, OperatorCommand::RemoveUser(ana));
+    net.restart(1);
+    assert!(net.nodes[&1].manager.nodes_of(ana).is_empty());
+    assert!(net.try_join(7, 1, &temporary).is_err());
+    assert!(net.try_join(8, 1, &open).is_err());
+    assert!(net.try_join(9, 1, &shared).is_ok());
+}

@@ -1,10 +1,10 @@
 //! Tells from the name of an image whether it is in a file, an engine or a registry.
 
+pub use rear_proto::library::IMPORTED;
+
 /// The prefixes with which Podman and skopeo name an image in an engine, or in a file.
 pub const ENGINE_PREFIX: &str = "docker-daemon:";
 pub const ARCHIVE_PREFIX: &str = "docker-archive:";
-/// The start of the items that hold local images, so that they never replace a user's own drafts.
-pub const IMPORTED: &str = "imported/";
 
 /// Where an image comes from, judging by its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,7 +12,7 @@
 //! | `ports.rs`, `services.rs`, `aliases.rs`, `segments.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
 //! | `full_name.rs` | tells apart the intents of different users |
 //! | `service_names.rs` | finds the workload and the container of a compose file's service |
-//! | `tasks.rs`, `out.rs` | jobs with tasks; the files that they return |
+//! | `tasks.rs`, `out.rs`, `notify.rs` | jobs with tasks; the files that they return; when their end is announced |
 //! | `schedule.rs`, `calendar.rs`, `order.rs`, `stopping.rs` | when workloads start; what is left to run after a stop |
 //! | `data.rs`, `volumes.rs`, `gpus.rs` | rules for files; persistent volumes; conditions on GPUs |
 //! | `image_source.rs`, `local_build.rs`, `image_needs.rs` | where images come from; their architectures and logins |
@@ -36,6 +36,7 @@ mod kind;
 mod local_build;
 pub mod local_folder;
 mod networks;
+mod notify;
 mod order;
 mod out;
 pub mod parse;
@@ -78,6 +79,7 @@ pub use kind::Kind;
 pub use local_build::LocalBuild;
 pub use manager_messages::{Ability, Deployment};
 pub use networks::MAX_SHARED_PORTS;
+pub use notify::NotifyOn;
 pub use order::Condition;
 pub use out::{Out, OutKind};
 pub use parse::{ParseError, Parsed, parse, parse_many};
@@ -146,6 +148,9 @@ pub struct Intent {
     /// goes on for 12 hours, and a job for 3 days; with `0s`, for one lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub away: Option<Span>,
+    /// When its job causes a notification. The default is the setting `notify.jobs` of the node that manages the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notify: Option<NotifyOn>,
     /// Names under which its workloads reach each other. If empty, each workload with ports has its own name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<Service>,
@@ -319,6 +324,7 @@ impl Intent {
             wait: None,
             priority: Priority::default(),
             away: None,
+            notify: None,
             services: Vec::new(),
             namespace: None,
             capacity: None,

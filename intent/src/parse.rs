@@ -173,8 +173,17 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
     check_kind(&root)?;
     let fields = root.map(&["apiVersion", "kind", "metadata", "spec"])?;
     let name = fields.required("metadata")?.map(&["name"])?.required("name")?.text()?.to_owned();
-    let spec =
-        fields.required("spec")?.map(&["workloads", "where", "price", "term", "wait", "priority", "away", "uses"])?;
+    let spec = fields.required("spec")?.map(&[
+        "workloads",
+        "where",
+        "price",
+        "term",
+        "wait",
+        "priority",
+        "away",
+        "notify",
+        "uses",
+    ])?;
     let mut files = BTreeMap::new();
     let mut workloads = Vec::new();
     let mut job_files = JobFiles::default();
@@ -198,6 +207,7 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
         wait,
         priority: spec.parsed("priority")?.unwrap_or_default(),
         away,
+        notify: spec.parsed("notify")?,
         services: Vec::new(),
         namespace: None,
         capacity: None,

@@ -99,6 +99,7 @@ impl Intent {
             wait: self.wait.or(schedule.start_within.map(|limit| limit.clamp(DEFAULT_WAIT, MAX_WAIT))),
             priority: self.priority,
             away: self.away,
+            notify: None,
             services: Vec::new(),
             namespace: self.namespace.clone(),
             capacity: None,

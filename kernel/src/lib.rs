@@ -39,7 +39,7 @@ pub use id::{
 };
 pub use jump::{Jump, JumpDetector, STORE_TIME_EVERY};
 pub use manager::{Context, Manager, Wake};
-pub use quantity::{ParseQuantityError, Quantity};
+pub use quantity::{ParseQuantityError, Quantity, readable_size};
 pub use random::Rng;
 pub use rate::RateLimit;
 pub use reach::{Reach, ip_of};

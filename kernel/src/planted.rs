@@ -180,6 +180,16 @@ bugs! {
     ApproveFormer = "approve-former",
     /// A provider accepts a link from a workload that its borrower's permit doesn't name.
     LinkAnyPeer = "link-any-peer",
+
+    // -- a lab's members --------------------------------------------------------------------------------
+    /// A member applies a response of its lab's node although a newer one has overtaken it.
+    TakeLateList = "take-late-list",
+    /// A member drops a job that its lab's node has lost in a restore.
+    DropLostJob = "drop-lost-job",
+    /// A user stores more in the library than the user's share.
+    ExceedShare = "exceed-share",
+    /// One user fills the whole list of intents.
+    FillList = "fill-list",
 }
 
 #[cfg(not(feature = "planted"))]

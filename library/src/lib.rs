@@ -18,6 +18,7 @@
 //! | `subscription.rs`, `follow.rs` | subscriptions to partners, and when to ask them |
 //! | `criteria.rs` | the revisions that a subscription selects |
 //! | `folders.rs` | the mounted folders that this node and its providers keep, and their deletion |
+//! | `shares.rs` | what each user of this node may store, and which of the user's files give way |
 //! | `manager.rs`, `messages.rs` | commands, and the rows that they change |
 
 mod catalogue;
@@ -28,6 +29,7 @@ mod follow;
 mod manager;
 pub mod messages;
 mod record;
+mod shares;
 mod subscription;
 #[cfg(test)]
 mod tests;
@@ -37,4 +39,5 @@ pub use criteria::{Criteria, Kind, selects};
 pub use folders::{ATTEMPT_TIMEOUT, Borrower, Deletion, Folder, Folders, Held, Kept, Lodger, Sent};
 pub use manager::Manager;
 pub use messages::{Command, Effect, FolderCommand, Input, RoundId};
+pub use shares::{Cached, Survey, UserShare, for_one, kept_part};
 pub use subscription::{DEFAULT_INTERVAL, Subscription, SubscriptionId};

@@ -1,20 +1,22 @@
 //! The manager: carries out commands, and stores their results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{ClockCorrection, Digest, DomainKey, Time, Wake};
 use rear_proto::{
     Code, RecordError, Refusal, Response, Signed, Signer, Table,
     library::{Blob, Change, ItemName, Position, Release, RevisionName},
     membership::Credentials,
+    user::UserName,
 };
 
 use crate::{
     catalogue::{Item, Revision, Share, State},
-    folders::Folders,
+    folders::{Folders, Held},
     follow::Subscriptions,
     messages::{Command, Context, Effect, Input},
     record::{self, Stored},
+    shares::{Cached, Survey, UserShare, cached_by},
     subscription::{Subscription, SubscriptionId},
 };
 
@@ -67,6 +69,16 @@ impl Manager {
     /// Returns the mounted folders that this node and its providers keep.
     pub const fn folders(&self) -> &Folders {
         &self.folders
+    }
+
+    /// Returns a user's cached folders and images with their manifests, in the order in which they give way.
+    pub fn cached_by(&self, user: UserName) -> Vec<(Cached, Digest)> {
+        cached_by(&self.folders, &self.items, user)
+    }
+
+    /// Returns a user's share, apart from the blobs that the user is `sending`.
+    pub fn share_of(&self, user: UserName, survey: &Survey, sending: &BTreeSet<Digest>) -> UserShare {
+        UserShare::new(&self.folders, self.cached_by(user), user, survey, sending)
     }
 
     /// Returns the blobs that revisions need.
@@ -122,6 +134,30 @@ impl Manager {
         self.run = starts;
         self.subscriptions.start(now);
         self.folders.start(now);
+    }
+
+    fn make_room(
+        &mut self,
+        cx: &mut Context<'_>,
+        blob: Held,
+        survey: &Survey,
+        mut lacks_space: bool,
+    ) -> Result<(), Refusal> {
+        let sending = BTreeSet::from([blob.digest]);
+        loop {
+            let share = self.share_of(blob.user, survey, &sending);
+            share.check(blob.bytes)?;
+            let must_drop = lacks_space || blob.bytes.saturating_add(share.cached) > share.available();
+            self.folders.release(cx, share.spare);
+            match share.oldest.filter(|_| must_drop) {
+                Some(Cached::Folder(key)) => self.folders.drop_files(cx, key),
+                Some(Cached::Image(item, revision)) => {
+                    self.carry_out(cx, Command::Remove { item, revision }, None)?;
+                }
+                None => return Ok(()),
+            }
+            lacks_space = false;
+        }
     }
 
     fn carry_out(
@@ -187,6 +223,7 @@ impl Manager {
                     }
                 }
             }
+            Command::MakeRoom { blob, survey, lacks_space } => self.make_room(cx, blob, &survey, lacks_space)?,
             Command::Share { item, partner, may_pass_on } => self.share(cx, &item, partner, Some(may_pass_on))?,
             Command::Unshare { item, partner } => self.share(cx, &item, partner, None)?,
             Command::Subscribe { partner, pattern, criteria, every, copies_files, keep } => {

@@ -13,6 +13,7 @@ use rear_proto::{
 use crate::{
     criteria::Criteria,
     folders::identity::{Borrower, Folder, Held, Lodger},
+    shares::Survey,
     subscription::{Subscription, SubscriptionId},
 };
 
@@ -69,6 +70,13 @@ pub enum Command {
     Withdraw { item: ItemName, revision: RevisionName, reason: String },
     /// Remove a revision.
     Remove { item: ItemName, revision: RevisionName },
+    /// Drop a user's cached folders and images until a blob fits into the user's share. Drops none if it can't fit.
+    MakeRoom {
+        blob: Held,
+        survey: Box<Survey>,
+        /// Whether the library as a whole is too full for the blob, so that at least one has to go.
+        lacks_space: bool,
+    },
     /// Let a partner copy an item.
     Share {
         item: ItemName,

@@ -60,13 +60,17 @@ use maintenance::{
     debug::{self, DebugArgs},
     doctor::{self, DoctorArgs},
 };
-use market::{DiscoverArgs, FlavoursArgs, ReserveArgs, usage};
+use market::{
+    DiscoverArgs, FlavoursArgs, ReserveArgs,
+    requests::{self, RequestTableArgs},
+    usage,
+};
 use node::{
     InitArgs, NodeCommand, RunArgs, RunOnly,
     domain::{self, DomainCommand},
     drain, removal,
 };
-use output::tables;
+use output::tables::{self, LabTableArgs};
 use partners::{
     federation,
     partner::{self, PartnerCommand},
@@ -217,7 +221,7 @@ enum Command {
     /// Create, list or revoke tokens with limited rights for the API
     #[command(subcommand)]
     Token(TokenCommand),
-    /// List the users of this node, or limit them
+    /// List, limit or remove the users of this node
     #[command(subcommand)]
     User(user::UserCommand),
     /// Manage the domains that this one trades with
@@ -257,13 +261,13 @@ enum Command {
     /// List the offers that this node has received from other nodes
     Candidates(TableArgs),
     /// List the reservations that this node has made or granted
-    Reservations(TableArgs),
+    Reservations(RequestTableArgs),
     /// List this node's contracts to buy or sell capacity
-    Contracts(TableArgs),
+    Contracts(RequestTableArgs),
     /// Show resource usage and costs by month, partner and user
     ///
     /// Counts the hours for which cores, memory and GPUs were reserved, whether this node lent them, borrowed them or
-    /// used its own. Dates are in UTC.
+    /// used its own. A member of a lab adds your usage at the lab's node. Dates are in UTC.
     Usage(usage::UsageArgs),
     /// List this node's resources that are in use
     Allocations(TableArgs),
@@ -328,6 +332,12 @@ enum Command {
         #[command(flatten)]
         table: TableArgs,
     },
+    /// List everybody's running and waiting work in your lab
+    ///
+    /// Shows who holds the machines, and your position in the queue, but not the names, commands or files of other
+    /// users' workloads. RUNNING and LEFT count tasks. CPU, MEMORY and GPU are what a workload holds or, while it waits,
+    /// what it needs to start. A node without a lab shows its own queue.
+    Queue(LabTableArgs),
     /// Write an archive for a bug report
     ///
     /// The archive contains no keys, tokens or workload data.
@@ -376,6 +386,9 @@ enum Command {
     /// Exits with the exit code of the jobs.
     Wait(WaitArgs),
     /// Stop workloads and delete them
+    ///
+    /// Name the workloads, or choose them with --state, --user, --since and --older-than. With these options, the
+    /// command lists the matching workloads, including servers, and asks before it deletes them.
     Delete(delete::DeleteArgs),
     /// Verify the contract ledger, or compare it with another node's
     Audit(maintenance::AuditArgs),
@@ -569,9 +582,9 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Candidates(table) => {
             tables::show_listing(&global, &tables::CANDIDATES, daemon::Listing::Candidates, &table).await
         }
-        Command::Reservations(table) => tables::show(&global, &tables::RESERVATIONS, &table).await,
+        Command::Reservations(args) => requests::list(&global, &tables::RESERVATIONS, args).await,
         Command::Usage(args) => usage::usage(&global, args).await,
-        Command::Contracts(table) => tables::show(&global, &tables::CONTRACTS, &table).await,
+        Command::Contracts(args) => requests::list(&global, &tables::CONTRACTS, args).await,
         Command::Allocations(table) => {
             tables::show_listing(&global, &tables::ALLOCATIONS, daemon::Listing::Allocations, &table).await
         }
@@ -599,6 +612,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
             tables::show(&global, &tables::PS, &table).await
         }
         Command::Ps { disk: true, table } => tables::show(&global, &tables::DISK, &table).await,
+        Command::Queue(args) => tables::show_with_lab(&global, &tables::QUEUE, &args).await,
         Command::Debug(args) => debug::debug(&global, &args).await,
         Command::Doctor(args) => doctor::doctor(&global, &args).await,
         Command::Explain { id } => explain::explain(&global, &id).await,

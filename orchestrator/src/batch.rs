@@ -2,7 +2,9 @@
 
 pub(crate) mod after;
 mod deliveries;
+mod ending;
 mod evidence;
+mod failures;
 mod growth;
 pub(crate) mod instances;
 mod lifetimes;

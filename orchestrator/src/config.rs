@@ -3,6 +3,8 @@
 use kernel::Span;
 use serde::{Deserialize, Serialize};
 
+use crate::intent::NotifyOn;
+
 kernel::settings! {
     /// Settings for the orchestrator, which decides where submitted workloads (intents) run.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +47,9 @@ kernel::settings! {
         /// Whether data on this node that its owner has not deleted becomes overdue after that time, instead of expiring.
         #[serde(skip)]
         pub becomes_overdue: bool,
+        /// When a job without a choice of its own is announced. It is `None` if this node sends no notifications.
+        #[serde(skip)]
+        pub notify: Option<NotifyOn>,
     }
 }
 
@@ -61,6 +66,7 @@ impl Default for Config {
             lease: Span::secs(60),
             keep_data: Span::secs(7 * 86_400),
             becomes_overdue: false,
+            notify: None,
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::{
     copies::Copies,
     endpoints::addresses::Endpoints,
     intent::Intent,
+    job_ends::JobEnds,
     messages::{Effect, Repair},
     replica::{data::volume_move::VolumeMove, placer::Placer, set::ReplicaSet},
     rollout::{proposal::Proposal, submissions::Submissions},
@@ -31,6 +32,7 @@ pub(crate) struct IntentState {
     pub(crate) placer: Placer,
     /// Set if a workload has tasks.
     pub(crate) batch: Option<Batch>,
+    pub(crate) job_ends: JobEnds,
     pub(crate) endpoints: Endpoints,
     pub(crate) accounts: Accounts,
     pub(crate) schedules: ScheduleTimes,
@@ -51,6 +53,7 @@ impl IntentState {
             schedules: ScheduleTimes::of(&intent, arrived),
             set: ReplicaSet::new(id, intent, arrived, contract),
             placer: Placer::default(),
+            job_ends: JobEnds::default(),
             endpoints: Endpoints::default(),
             accounts: Accounts::default(),
             submissions: Submissions::default(),
@@ -70,6 +73,7 @@ impl IntentState {
             batch.tend_job(cx, &mut self.set, &mut self.placer);
             batch.update_spending(cx, &self.set);
         }
+        self.job_ends.follow(cx, self.batch.as_mut(), &self.set);
         self.placer.queue.update_line(cx, &self.set, self.placer.swaps_contract(&self.set));
         self.placer.withdraw_standbys(cx, &self.set);
         self.placer.tend_data(cx, &mut self.set);
@@ -105,7 +109,7 @@ impl IntentState {
 
     /// Returns whether the intent was deleted, and nothing of it is left.
     pub(crate) fn is_over(&self) -> bool {
-        self.set.is_over() && self.placer.visits.are_released()
+        self.set.is_over() && self.placer.visits.are_released() && self.job_ends.is_empty()
     }
 
     pub(crate) fn intent(&self) -> &Intent {
@@ -167,6 +171,15 @@ impl IntentState {
     /// Returns when the intent's job has ended, if its results have yet to be fetched.
     pub(crate) fn unfetched_since(&self) -> Option<Time> {
         self.batch.as_ref()?.unfetched_since(&self.set)
+    }
+
+    /// Returns whether the intent may be removed to make space.
+    ///
+    /// Intents that have data at providers stay, since they are the only record of where that data is. So do jobs whose
+    /// results have yet to be fetched, or to be passed to a later job.
+    pub(crate) fn is_dispensable(&self) -> bool {
+        let has_needed_results = self.unfetched_since().is_some() || self.awaited_by().is_some();
+        self.set.has_ended() && !self.set.custody.has_data_elsewhere() && !has_needed_results
     }
 
     pub(crate) fn job_stage(&self) -> Option<JobStage> {

@@ -48,6 +48,7 @@
 //! | `queue` | `Line`, `QueueEntry` | the order and the deadlines of waiting intents; `survey` explains their wait |
 //! | `endpoints` | `Endpoints` | local addresses, and the names by which workloads reach each other |
 //! | `copies` | `Copies` | the attempts to copy volumes for a move or a restore, and their retries |
+//! | `job_ends` | `JobEnds` | the ends of jobs that are still to be announced |
 //! | `accounts` | `Accounts` | the accounts at used services |
 //! | `schedules`, `schedule_times` | `ScheduleTimes` | recurring runs |
 //! | `record` | | the rows on disk |
@@ -67,6 +68,7 @@ mod copies;
 mod endpoints;
 mod home;
 mod intent_state;
+pub mod job_ends;
 pub mod job_providers;
 pub mod local_images;
 mod manager;
@@ -85,7 +87,7 @@ pub mod volumes;
 
 pub use config::Config;
 pub use intent::{self, Intent, ParseError, Parsed, parse, parse_many, yaml};
-pub use manager::{Changes, Destination, Manager};
+pub use manager::{Changes, Destination, Manager, Stored, UserChanges};
 pub use messages::{Effect, Input};
 pub use story::check_story;
 pub use view::{IntentView, Need, Phase, page_host};

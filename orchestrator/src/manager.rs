@@ -1,6 +1,7 @@
 //! The manager: keeps the intents and routes each response to its intent.
 
 mod after;
+mod announcements;
 mod applications;
 mod commands;
 mod data;
@@ -12,6 +13,7 @@ mod sharing;
 mod turns;
 mod updates;
 mod user_limits;
+mod user_shares;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -39,8 +41,9 @@ use crate::{
 };
 pub use applications::Destination;
 pub(crate) use applications::is_live;
-pub use revisions::Changes;
 use revisions::Revisions;
+pub use revisions::{Changes, UserChanges};
+pub use user_shares::Stored;
 
 /// Manages the intents of a node.
 #[derive(Debug)]
@@ -62,6 +65,8 @@ pub struct Manager {
     submissions: u64,
     /// Whether a job has reached another stage, which may concern the jobs that wait for it.
     have_jobs_changed: bool,
+    /// The free bytes of the disk with the jobs' results, once they have been measured.
+    free_for_results: Option<u64>,
     /// The time of this node's start, or of the latest correction of its clock.
     pub(crate) clock_since: Time,
     /// The reason why schedules may not start runs at present, if there is one.
@@ -84,6 +89,7 @@ impl Manager {
             line: Line::default(),
             submissions: 0,
             have_jobs_changed: false,
+            free_for_results: None,
             clock_since: Time::default(),
             run_refusal: None,
         }
@@ -212,7 +218,7 @@ impl Manager {
             }
             while deleted.len() > config.deleted_shown {
                 if let Some(oldest) = deleted.pop_front() {
-                    revisions.forget(&oldest.id);
+                    revisions.forget(oldest.id, oldest.user);
                 }
             }
         }
@@ -465,6 +471,7 @@ impl kernel::Manager for Manager {
                 let result = self.try_with(cx, id, |state, cx| state.handle_report(cx, report));
                 respond(ticket, id, result, cx);
             }
+            Input::ResultSizes(sizes) => self.note_result_sizes(cx, sizes),
             Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
                 self.with_replica(cx, request, |state, cx, index| state.set.not_exposed(cx, index, &port, &why));
@@ -476,6 +483,12 @@ impl kernel::Manager for Manager {
             }
             Input::AccountFailed { request } => {
                 self.with_replica(cx, request, |state, cx, _| state.accounts.account_failed(cx.now, request));
+            }
+            Input::StepDetails(details) => {
+                let Some(owner) = self.requests.owner(details.request) else { return };
+                self.with(cx, owner.intent, |state, cx| {
+                    state.set.steps.add_details(&cx.me, owner.replica, owner.attempt, details);
+                });
             }
             Input::Recorded { trace: Trace::Own(number), step } => {
                 let request = RequestId(number);

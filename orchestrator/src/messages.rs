@@ -7,7 +7,7 @@ use manager_messages::{ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Step, Trace,
     local::Placement,
-    story::Action,
+    story::{Action, StepDetails},
     tasks::{Attempt, Brief, Plan, Progress, TaskEnd},
     workload::LogLine,
 };
@@ -78,6 +78,8 @@ pub enum Input {
         /// The command or the report.
         control: Control,
     },
+    /// The daemon has measured the results on this node's disk.
+    ResultSizes(ResultSizes),
     /// Capacity may have become available: a peer can be reached, or offers have arrived.
     CapacityMayBeAvailable,
     /// A replica's port can't be opened on this machine yet; the daemon retries until it succeeds.
@@ -101,6 +103,8 @@ pub enum Input {
         /// Request of the service.
         request: RequestId,
     },
+    /// A manager reports what a recorded step has carried.
+    StepDetails(StepDetails),
     /// A manager recorded a step of one of this node's stories.
     Recorded {
         /// Story of the step.
@@ -139,6 +143,15 @@ pub enum Effect {
     Keep(Row),
     /// Records a step that the orchestrator has just done.
     StepDone(Trace, Action),
+}
+
+/// What the results of jobs take on this node's disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResultSizes {
+    /// The free bytes of that disk.
+    pub free: u64,
+    /// The bytes of each job whose results may have changed.
+    pub jobs: Vec<(IntentId, u64)>,
 }
 
 /// A request for the account at a used service.
@@ -208,6 +221,8 @@ pub enum ExecutorReport {
     /// Note that the stored results of these tasks are gone. A running job repeats the tasks. In any other job, they
     /// count as failed.
     LoseResults(Vec<u32>),
+    /// Note that the notification about the job's [end](crate::job_ends::JobEnd) at this time is stored.
+    Announced(kernel::Time),
     /// Take the outcome of [`JobOrder::Gather`] for the input `original`.
     Gathered { original: Option<String>, result: Result<Gathered, String> },
     /// Take news of workers, from the executor of jobs. The response confirms that their results count.

@@ -15,7 +15,10 @@ mod table;
 use std::collections::BTreeMap;
 
 use kernel::{NodeId, Span};
-use rear_proto::{Action, story::StepNode};
+use rear_proto::{
+    Action,
+    story::{StepDetails, StepNode},
+};
 
 use self::attempt::Attempt;
 use crate::view::StepView;
@@ -26,6 +29,9 @@ pub use check::check_story;
 pub const MAX_STEPS: usize = 256;
 /// Longest role letter of a party behind a border, in characters. The letters in use have at most two.
 const MAX_LETTER: usize = 8;
+
+/// What a step has sent or received: names with their values.
+pub(crate) type Details = Vec<(String, String)>;
 
 /// A recorded step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +46,7 @@ pub(crate) struct RecordedStep {
     pub(crate) node: StepNode,
     /// Time since the intent arrived.
     pub(crate) at: Span,
+    pub(crate) details: Details,
 }
 
 impl RecordedStep {
@@ -68,8 +75,20 @@ impl RecordedStep {
 pub(crate) struct Steps(Vec<RecordedStep>);
 
 impl Steps {
-    pub(crate) const fn restored(steps: Vec<RecordedStep>) -> Self {
+    /// Restores the steps, and the details that [`Self::stored_details`] has returned for them.
+    pub(crate) fn restored(mut steps: Vec<RecordedStep>, details: Vec<(usize, Details)>) -> Self {
+        for (index, values) in details {
+            if let Some(recorded) = steps.get_mut(index) {
+                recorded.details = values;
+            }
+        }
         Self(steps)
+    }
+
+    /// Returns the details of the steps that have some, each with the index of its step.
+    pub(crate) fn stored_details(&self) -> Vec<(usize, Details)> {
+        let detailed = self.0.iter().enumerate().filter(|(_, recorded)| !recorded.details.is_empty());
+        detailed.map(|(index, recorded)| (index, recorded.details.clone())).collect()
     }
 
     pub(crate) fn recorded_steps(&self) -> &[RecordedStep] {
@@ -100,6 +119,36 @@ impl Steps {
             *letter = letter.chars().filter(|character| !character.is_control()).take(MAX_LETTER).collect();
         }
         self.0.push(recorded);
+    }
+
+    /// Adds details to the latest step with their action that `me` has done in an attempt, unless it has some already.
+    pub(crate) fn add_details(&mut self, me: &NodeId, replica: usize, attempt: u32, details: StepDetails) {
+        if let Some(index) = self.latest_own(me, replica, attempt, details.action)
+            && self.0[index].details.is_empty()
+        {
+            self.0[index].details = details.values;
+        }
+    }
+
+    /// Returns the index of the latest step with this action that `me` has done in an attempt.
+    fn latest_own(&self, me: &NodeId, replica: usize, attempt: u32, action: Action) -> Option<usize> {
+        self.0.iter().rposition(|recorded| {
+            let is_of_attempt = recorded.is_of(replica) && recorded.attempt == attempt;
+            is_of_attempt && recorded.action == action && !recorded.is_elsewhere(me)
+        })
+    }
+
+    /// Returns the details to show for a step.
+    fn details_of(&self, me: &NodeId, recorded: &RecordedStep) -> Details {
+        // LIST_FLAVOURS carries the selector with which the known offers were searched, and that is only stored once.
+        if recorded.action == Action::ListSent
+            && !recorded.is_elsewhere(me)
+            && let Some(index) =
+                self.latest_own(me, usize::from(recorded.replica), recorded.attempt, Action::CandidatesLookedUp)
+        {
+            return self.0[index].details.clone();
+        }
+        recorded.details.clone()
     }
 
     /// Marks the recorded steps of an attempt as part of a request that left this node.
@@ -167,6 +216,7 @@ impl Steps {
                 at_ms,
                 workload: if recorded.is_arrival() { None } else { name(usize::from(recorded.replica)) },
                 action: recorded.action,
+                details: self.details_of(me, recorded),
             });
         }
         views

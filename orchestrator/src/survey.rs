@@ -32,6 +32,8 @@ pub struct Provider {
     pub name: String,
     pub is_this_node: bool,
     pub is_of_domain: bool,
+    /// Whether it is a member that offers nothing even while it is connected. Explanations leave it out.
+    pub is_laptop: bool,
     pub access: Access,
     /// The limit of each zone that the provider lends to this domain.
     pub limits: Vec<Resources>,
@@ -51,6 +53,8 @@ pub enum Access {
     Suspended,
     /// A partner that shares no zone with this domain. It may still expose offers.
     Unshared,
+    /// A partner that has stopped lending to this domain: it has ended the loan, or one of the two has left their pool.
+    Ended,
     /// A partner whose state only a supernode knows.
     #[serde(other)]
     Unknown,
@@ -137,7 +141,7 @@ impl Obstacle {
             Self::TooSmall(_) | Self::TooSmallNow(_) | Self::TooShort { .. } => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
             Self::Unmet(Unmet { is_ability: true, .. }) => 4,
-            Self::NoOffer(Access::Open | Access::Unshared | Access::Unknown) => 5,
+            Self::NoOffer(Access::Open | Access::Unshared | Access::Ended | Access::Unknown) => 5,
             Self::Unmet(_) | Self::Indivisible => 6,
         }
     }
@@ -210,6 +214,9 @@ impl Obstacle {
             Self::NoOffer(Access::Draining) => format!("{name} is draining"),
             Self::NoOffer(Access::Suspended) => format!("access to {name} is suspended"),
             Self::NoOffer(Access::Unshared) => format!("{name} isn't lending anything to this domain"),
+            Self::NoOffer(Access::Ended) => {
+                format!("{name} no longer lends to this domain (the loan or the membership of the pool has ended)")
+            }
         }
     }
 }
@@ -421,10 +428,16 @@ impl Diagnosis {
             named.push((provider.name.clone(), obstacle));
         }
 
+        // A former lender only explains the wait if the user has asked for it, or if nobody else offers anything.
+        let has_offers = providers.iter().any(|provider| !provider.offers.is_empty());
+        named.retain(|(name, obstacle)| {
+            *obstacle != Obstacle::NoOffer(Access::Ended) || !has_offers || asks_for_domain(selector, name)
+        });
+
         let is_worth_telling = named.iter().any(|(name, obstacle)| {
             let is_unmet = matches!(obstacle, Obstacle::Unmet(_) | Obstacle::OverLimit(_));
             let has_withdrawn = *obstacle == Obstacle::NoOffer(Access::Open) && lends_a_zone(name, providers);
-            is_unmet || has_withdrawn || *obstacle == Obstacle::NoOffer(Access::Draining)
+            is_unmet || has_withdrawn || matches!(obstacle, Obstacle::NoOffer(Access::Draining | Access::Ended))
         });
         if !is_worth_telling {
             return None;
@@ -565,9 +578,10 @@ pub(crate) fn local_build(intent: &Intent) -> Option<LocalBuild> {
     intent.local_build(&job.workload.name)
 }
 
-/// Returns the providers that can get a workload's images. A workload `is_pinned` if only this node has its images.
+/// Returns the providers, other than laptops, that can get a workload's images. A workload `is_pinned` if only this node
+/// has its images.
 pub(crate) fn eligible(is_pinned: bool, providers: &[Provider]) -> impl Iterator<Item = &Provider> {
-    providers.iter().filter(move |provider| provider.is_this_node || !is_pinned)
+    providers.iter().filter(move |provider| !provider.is_laptop && (provider.is_this_node || !is_pinned))
 }
 
 pub(crate) fn slot_selector(intent: &Intent) -> Option<Selector> {

@@ -185,12 +185,18 @@ pub struct TasksView {
     pub running: Vec<RunningTask>,
     /// The first few tasks that have failed.
     pub failures: Vec<FailedTask>,
+    /// Why all the failed tasks have failed, in one line.
+    #[serde(default)]
+    pub failure_summary: Option<String>,
     /// The time until the end, at the present pace.
     pub remaining: Option<Span>,
     /// Whether no task runs or will run, without a retry.
     pub has_ended: bool,
     /// Whether the job has ended early because its user stopped it.
     pub is_stopped: bool,
+    /// The bytes of its results and checkpoints on this node's disk.
+    #[serde(default)]
+    pub results_size: u64,
     /// Whether the job has ended, and its results have yet to be fetched.
     #[serde(default)]
     pub is_unfetched: bool,
@@ -598,4 +604,7 @@ pub struct StepView {
     pub workload: Option<String>,
     /// The step itself.
     pub action: Action,
+    /// What the step has sent or received: names with their values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<(String, String)>,
 }

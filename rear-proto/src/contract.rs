@@ -363,6 +363,13 @@ impl Order {
         self.options.channel.unwrap_or(self.key)
     }
 
+    /// Returns the id by which operators follow the borrower's request. It is the same at every hop, and tells nobody
+    /// anything new, because it is derived from two fields that relays copy.
+    pub fn request_id(&self) -> Key {
+        // Orders that return to the same data share a tunnel key, and only differ in their time.
+        Key::derive("tombolo request 1", &[&self.tunnel_key, &self.placed.0.to_le_bytes()])
+    }
+
     /// Returns whether the buyer says that it comes back to the data of an earlier order. Only the provider can check that.
     pub const fn returns(&self) -> bool {
         self.options.channel.is_some() || self.options.returns

@@ -76,6 +76,11 @@ impl ItemName {
     pub fn local_folder(&self) -> Option<&str> {
         self.as_ref().strip_prefix(LOCAL_ITEMS)
     }
+
+    /// Returns whether it holds a copy of a local image.
+    pub fn is_imported(&self) -> bool {
+        self.as_ref().starts_with(crate::library::IMPORTED)
+    }
 }
 
 impl File {

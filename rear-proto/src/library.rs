@@ -90,6 +90,8 @@ name!(RevisionName, "is not a valid revision name: use at most 128 letters, digi
 pub const REGISTRY: &str = "library.internal";
 /// The word among the runtimes of offers for nodes that run images from their borrowers' libraries.
 pub const IMAGES: &str = "library-images";
+/// The start of the items that hold local images, so that they never replace a user's own drafts.
+pub const IMPORTED: &str = "imported/";
 /// The word for nodes whose containers can mount files from there.
 pub const FILES: &str = "library-files";
 /// The item in references to the input of a job. The library doesn't list it, and keeps its files while a job needs them.

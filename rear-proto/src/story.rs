@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use kernel::{NodeId, Span};
+use kernel::{NodeId, RequestId, Span};
 use serde::{Deserialize, Serialize};
 
 /// The most steps in one response.
@@ -141,6 +141,26 @@ pub enum StepNode {
     Node(NodeId),
     /// A party in another domain, by its letter.
     Behind(String),
+}
+
+/// What one of the borrower's own steps has sent or received, as text for people. It is never sent to another node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StepDetails {
+    /// The orchestrator's request.
+    pub request: RequestId,
+    /// The action of the step, which its manager has already reported.
+    pub action: Action,
+    /// Names with their values.
+    pub values: Vec<(String, String)>,
+}
+
+impl StepDetails {
+    /// Returns the details of a step, or `None` if the story isn't this node's own.
+    pub fn new(trace: Trace, action: Action, values: &[(&str, &dyn fmt::Display)]) -> Option<Self> {
+        let Trace::Own(number) = trace else { return None };
+        let values = values.iter().map(|(name, value)| ((*name).to_owned(), value.to_string())).collect();
+        Some(Self { request: RequestId(number), action, values })
+    }
 }
 
 impl fmt::Display for StepNode {

@@ -3,7 +3,12 @@
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Ticket};
 use manager_messages::{EngineState, Notice, OutsideUse, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
-    Mode, Refusal, Row, Trace, flavour::Domain, gpu::Device, price::Rate, story::Action, unused::UnusedSale,
+    Mode, Refusal, Row, Trace,
+    flavour::Domain,
+    gpu::Device,
+    price::Rate,
+    story::{Action, StepDetails},
+    unused::UnusedSale,
 };
 
 use crate::{lending::LendingChange, offer::Offer};
@@ -154,6 +159,8 @@ pub enum Effect {
     Keep(Row),
     /// Report a completed step of a story.
     StepDone(Trace, Action),
+    /// Report what a completed step has carried.
+    StepDetails(StepDetails),
 }
 
 /// A response to the operator.

@@ -278,6 +278,7 @@ pub(super) fn describe(out: &[Effect]) -> String {
     let words = out.iter().filter_map(|effect| {
         Some(match effect {
             Effect::Keep(_)
+            | Effect::StepDetails(_)
             | Effect::Discovery(ToDiscovery::OwnChanged(_))
             | Effect::Contract(
                 ToContract::DataAt { .. } | ToContract::LocalUse { .. } | ToContract::LocalUseEnded { .. },

@@ -102,6 +102,10 @@ const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> BugSearch {
 const OUT_OF_REACH: &[(Bug, &str)] = &[
     (Bug::LinkAnyPeer, "scenarios carry no streams, so the test `agents::networks::links` finds it"),
     (Bug::FollowFailure, "the users of scenarios never retry a job, so a test in `agents::tasks` finds it"),
+    (Bug::TakeLateList, "scenarios make no calls to the API, so a test in `agents::handover` finds it"),
+    (Bug::DropLostJob, "scenarios make no calls to the API, so a test in `agents::handover` finds it"),
+    (Bug::ExceedShare, "scenarios upload no files, so a test in `agents::shares` finds it"),
+    (Bug::FillList, "scenarios stay far below the limit of intents, so a test in `agents::shares` finds it"),
 ];
 
 /// Calls `make` for each item on all processors; the results are in the order of the items.

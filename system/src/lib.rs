@@ -5,6 +5,7 @@
 //! | `program.rs` | finds the running program's file |
 //! | `process.rs` | sets the limits of this process |
 //! | `other_process.rs` | looks at another process |
+//! | `process_group.rs` | ends a command together with the programs that it has started |
 //! | `files.rs` | operations on files and file systems |
 //! | `text.rs`, `home.rs` | reads text files written by users; expands `~` in paths |
 //! | `watch.rs` | learns which files are opened |
@@ -20,12 +21,14 @@ pub mod home;
 mod name_lock;
 pub mod other_process;
 pub mod process;
+mod process_group;
 pub mod program;
 pub mod sockets;
 pub mod text;
 pub mod watch;
 
 pub use name_lock::NameLock;
+pub use process_group::ProcessGroup;
 
 /// Whether this is Linux, the only system on which a node can run containers itself.
 pub const IS_LINUX: bool = cfg!(target_os = "linux");

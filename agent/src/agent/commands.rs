@@ -144,6 +144,11 @@ impl Agent {
             Command::Folders(command) => {
                 ManagerInput::Library(Box::new(library::Input::FolderCommand { ticket, command }))
             }
+            Command::Handover(command) => ManagerInput::Handover(Box::new(handover::Input { ticket, command })),
+            Command::MeasureResults(sizes) => {
+                batch.outputs.push(Output::Respond { ticket, result: Ok(CommandResponse::Noted) });
+                to_orchestrator(orchestrator::Input::ResultSizes(sizes))
+            }
             Command::Gateway { partner, report } => {
                 ManagerInput::Federation(federation::Input::Gateway { ticket, partner, report })
             }

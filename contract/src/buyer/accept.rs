@@ -17,7 +17,7 @@ use crate::{
     agenda::{Agenda, Task},
     contracts::{ContractEntry, Contracts},
     holds::{Holds, VerifiedHold},
-    messages::{Context, Effect, rate},
+    messages::{Context, Effect, rate, report_step},
     record::{ContractRecord, HoldRecord},
     refusals::full_disk_here,
     this_node::ThisNode,
@@ -97,7 +97,7 @@ impl Buyer {
         // If there was a hold, it has become the contract, and so has no end to record.
         holds.finish(cx, me, agenda, entry.name(), None);
         rate(cx, seller, PeerOutcome::Answered);
-        cx.emit(Effect::StepDone(trace, Action::ContractStored));
+        report_step(cx, trace, Action::ContractStored, &[("contract", &contract), ("price", &entry.price)]);
 
         // Deploy the router before telling REAR, because REAR starts the peering, which goes through the router.
         cx.emit(Effect::Network(entry.deploy_router(trace)));

@@ -15,7 +15,7 @@ use crate::{
     agenda::{Agenda, Purpose, Task},
     config::LOST_AFTER,
     holds::Holds,
-    messages::{Context, Effect},
+    messages::{Context, report_step},
     record::{HoldRecord, OrderName},
     refusals::{full_disk_here, key_reused, lapsed, order_closed},
     relay::ForwardedOrder,
@@ -122,7 +122,15 @@ impl Buyer {
 
     /// Adds a signed order, and sends its first RESERVE.
     fn place(&mut self, cx: &mut Context<'_>, me: &ThisNode, agenda: &mut Agenda, key: Key, own_order: OwnOrder) {
-        cx.emit(Effect::StepDone(own_order.trace, Action::ReserveSent));
+        if let Some(order) = own_order.order.claimed() {
+            let Order { flavour, partition, ceiling, .. } = order;
+            report_step(
+                cx,
+                own_order.trace,
+                Action::ReserveSent,
+                &[("request", &order.request_id()), ("flavour", flavour), ("amount", partition), ("maxPrice", ceiling)],
+            );
+        }
         self.orders.add(key, own_order);
         self.send(cx, me, agenda, key);
     }

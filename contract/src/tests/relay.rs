@@ -45,6 +45,24 @@ fn direct_order_creates_contracts_along_chain() {
 }
 
 #[test]
+fn a_request_has_one_id_at_all_hops_and_only_the_borrower_records_details() {
+    let mut world = chain();
+    buy_through_chain(&mut world, 1, Mode::Direct);
+    let request = world.live(C)[0].request;
+    for node in [SC, SP, P4] {
+        assert!(world.live(node).iter().all(|view| view.request == request), "node {node}");
+        assert_eq!(count(&world, node, |effect| matches!(effect, Effect::StepDetails(_))), 0);
+    }
+    let detail = ("request".to_owned(), request.to_string());
+    let has_id = |effect: &Effect| matches!(effect, Effect::StepDetails(details) if details.values.contains(&detail));
+    assert!(world.nodes[C].effects.iter().any(has_id));
+
+    world.buy(order_plan(id(SC), 2, Mode::Direct));
+    let Some((_, _, Request::Reserve(reserve))) = world.sent_requests.last() else { panic!("no order") };
+    assert_ne!(reserve.order.claimed().unwrap().request_id(), request);
+}
+
+#[test]
 fn each_hop_changes_only_flavour_key_and_parties() {
     let mut world = chain();
     buy_through_chain(&mut world, 1, Mode::Direct);

@@ -2,5 +2,6 @@
 
 pub(super) mod caller;
 pub(super) mod ownership;
+pub(super) mod removal;
 pub(super) mod tokens;
 pub(super) mod users;

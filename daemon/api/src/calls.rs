@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::{
     access::{Route, Routes},
     callers::{
+        removal,
         tokens::{self, sessions},
         users,
     },
@@ -17,7 +18,7 @@ use super::{
     lending::{availability, evictions, joining, loan_list, loans, pools},
     library, machines,
     market::{self, accounting},
-    node::{self, doctor, overview, process, reachability},
+    node::{self, doctor, overview, process, queue, reachability},
     openapi,
     partners::{self, federations, operators, subscriptions, zones},
     schema::routes::CALLS,
@@ -86,12 +87,13 @@ pub(super) fn all() -> Vec<Route> {
 fn this_node() -> Routes {
     Routes::new()
         .group("This node")
-        .list(&CALLS.status, node::status)
+        .list(&CALLS.status, node::status_with_lab)
         .list(&CALLS.peers, node::peers)
         .add(&CALLS.map, overview::map)
         .list(&CALLS.history, usage::of_node)
         .list(&CALLS.lending, overview::lending)
         .list(&CALLS.ps, ps::list)
+        .list(&CALLS.queue, queue::list)
         .list(&CALLS.hosted_data, ps::stored)
         .list(&CALLS.usage, accounting::report)
         .list(&CALLS.receipts, accounting::receipts)
@@ -108,7 +110,9 @@ fn this_node() -> Routes {
         .add(&CALLS.create_token, tokens::create)
         .add(&CALLS.token, tokens::revoke)
         .add(&CALLS.lab, lab::intents::status)
+        .add(&CALLS.lab_jobs, lab::following::changes)
         .list(&CALLS.users, users::list)
+        .add(&CALLS.remove_user, removal::remove)
         .add(&CALLS.user_limit, users::limit)
         .add(&CALLS.sessions, sessions::open)
         .add(&CALLS.log_out, sessions::log_out)

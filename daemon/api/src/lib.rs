@@ -83,6 +83,7 @@ use callers::caller;
 pub use callers::tokens::Tokens;
 pub use daemon_schema as schema;
 use events::watched;
+pub use lab::following::copy_of;
 pub use node::process::ProcessControl;
 use submission::survey;
 pub use tables::list::part_of_list;
@@ -134,6 +135,8 @@ pub struct Surroundings {
     pub data: PathBuf,
     /// The repairs of that directory.
     pub repaired: Repaired,
+    /// The warning that its command for notifications keeps failing.
+    pub unsent_notifications: tokio::sync::watch::Receiver<Option<federation::Warning>>,
     /// The cluster that it offers.
     pub cluster: Option<Arc<dyn Cluster>>,
     /// The path of its program, where a later version may be by now.
@@ -196,11 +199,8 @@ struct Inner {
     reader: reader::Reader,
     history: parking_lot::Mutex<history::History>,
     meter: ps::Meter,
-    lab_intents: lab::intents::LabIntents,
-    /// Held while those are written to their file.
-    storing_lab_intents: tokio::sync::Mutex<()>,
-    /// Whether the latest attempt to copy those has failed.
-    is_lab_away: std::sync::atomic::AtomicBool,
+    /// Signals that a call to the lab's node has failed, so that its follower looks again.
+    lab_failed: tokio::sync::Notify,
     task_values: task_values::Cache,
     /// Held while an application or a job finds its name.
     applying: tokio::sync::Mutex<()>,
@@ -230,7 +230,6 @@ impl State {
     pub fn new(parts: Parts) -> Self {
         let seen = events::ChangeLog::new(rand::random());
         let listings = parts.surroundings.as_ref().map(|around| around.listings.clone());
-        let lab_intents = parts.surroundings.as_ref().map(|around| lab::intents::restore(&around.data));
         let reader = reader::Reader::start(&parts.agent, listings);
         Self(
             Arc::new(Inner {
@@ -240,9 +239,7 @@ impl State {
                 reader,
                 history: parking_lot::Mutex::default(),
                 meter: ps::Meter::default(),
-                lab_intents: lab_intents.unwrap_or_default(),
-                storing_lab_intents: tokio::sync::Mutex::default(),
-                is_lab_away: false.into(),
+                lab_failed: tokio::sync::Notify::new(),
                 task_values: task_values::Cache::default(),
                 applying: tokio::sync::Mutex::default(),
                 checking: tokio::sync::Mutex::default(),
@@ -313,7 +310,7 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
     let watching = tokio::spawn(events::follow(state.clone()));
     let measuring = tokio::spawn(usage::follow(state.clone()));
     let surveying = tokio::spawn(survey::follow(state.clone()));
-    let following_lab = tokio::spawn(lab::intents::follow(state.clone()));
+    let following_lab = tokio::spawn(lab::following::follow(state.clone()));
     let router = router(state.clone());
     let serving_members = tokio::spawn(lab::serving::serve(state, router.clone()));
     // Served as it is, a router would copy all its routes for each connection.

@@ -3,7 +3,9 @@
 pub(super) mod doctor;
 pub(super) mod overview;
 pub(super) mod process;
+pub(super) mod queue;
 pub(super) mod reachability;
+mod warnings;
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use daemon_http::{
-    body::{Json, Path},
+    body::{Json, Path, UrlQuery},
     problem::Problem,
 };
 use daemon_views::{page::Page, tables as view};
@@ -25,12 +27,11 @@ use super::{
     answer::{Answer, unexpected},
     operation::{Operation, Output},
     partners::{federations, invitations},
-    schema::{self, InviteBody, Invited, Removed, routes},
+    schema::{self, InviteBody, Invited, Removed, StatusQuery, routes},
     tables::resolve,
 };
 
 pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Problem> {
-    let backups = state.0.surroundings.as_ref().map(|surroundings| surroundings.backups.warnings()).unwrap_or_default();
     let report = crate::supernode::report(&state).await;
     let host = view::Host {
         other_versions: crate::versions::known(&state, report.as_ref()),
@@ -38,11 +39,26 @@ pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Pr
         domain: state.0.domain,
         starts: state.0.starts,
         refused_requests: state.0.agent.overloaded(),
-        warnings: state.repaired().await.into_iter().chain(backups).collect(),
+        warnings: warnings::of_executors(&state).await,
         cluster: state.0.surroundings.as_ref().and_then(|surroundings| Some(surroundings.cluster.as_ref()?.status())),
     };
     let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
     Ok(federations::added_to_status(page, report))
+}
+
+/// Only asks the lab's node on request, since many commands and pages read the status again and again.
+pub(crate) async fn status_with_lab(
+    state: State,
+    UrlQuery(query): UrlQuery<StatusQuery>,
+) -> Result<Page<[schema::Status; 1]>, Problem> {
+    let lab = if query.lab { crate::lab::figures::summary(&state).await } else { None };
+    let page = status(state).await?;
+    if lab.is_none() {
+        return Ok(page);
+    }
+    let [own]: [schema::Status; 1] = serde_json::from_value(page.to_value())
+        .map_err(|error| Problem::internal(format!("cannot read this node's status: {error}")))?;
+    Ok(Page::of(&[schema::Status { lab, ..own }]))
 }
 
 pub(crate) async fn peers(state: State) -> Result<Page<Vec<schema::Peer>>, Problem> {
@@ -59,8 +75,15 @@ pub(crate) async fn members(state: State) -> Result<Page<Vec<schema::Member>>, P
 /// Returns the metrics for Prometheus.
 pub(crate) async fn metrics(state: State) -> Result<MetricsText, Problem> {
     let surroundings = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
-    let repaired = state.repaired().await.map(|warning| warning.kind);
-    Ok(MetricsText(surroundings.metrics.text(&state.0.agent, repaired, surroundings.net.relayed()).await?))
+    let warnings = warnings::of_executors(&state).await.into_iter().map(|warning| warning.kind).collect();
+    let (relayed_connections, relayed_bytes) = surroundings.net.relayed();
+    let (library_size, library_used) = match &state.0.library {
+        Some(library) => (library.store().capacity(), library.store().used()),
+        None => (0, 0),
+    };
+    let readings =
+        daemon_metrics::Readings { warnings, relayed_connections, relayed_bytes, library_size, library_used };
+    Ok(MetricsText(surroundings.metrics.text(&state.0.agent, readings).await?))
 }
 
 /// Metrics in the format OpenMetrics.

@@ -5,7 +5,7 @@ use std::future::Future;
 use axum::{
     Extension,
     body::Body,
-    http::{HeaderMap, StatusCode},
+    http::{HeaderMap, StatusCode, Uri},
 };
 use daemon_http::{
     body::{AnyCase, Json, Path, Raw, Text, UrlQuery},
@@ -121,6 +121,10 @@ impl Input for State {
 }
 
 impl Input for Extension<Caller> {
+    fn describe(_: &mut Operation<'_>) {}
+}
+
+impl Input for Uri {
     fn describe(_: &mut Operation<'_>) {}
 }
 

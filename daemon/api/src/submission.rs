@@ -3,6 +3,7 @@
 pub(super) mod applications;
 pub(super) mod local_images;
 pub(super) mod manifests;
+mod notify;
 pub(super) mod posted_intent;
 pub(super) mod runnable;
 pub(super) mod survey;
@@ -55,13 +56,12 @@ pub(super) async fn create(
     if turn.is_some() {
         let all = state.0.reader.intents().await?;
         let own = || all.views().filter(|view| view.user == state.user());
+        let at_lab = crate::lab::intents::known(state).await;
         if query.unique_name {
-            let at_lab = state.0.lab_intents.borrow();
             let taken = own().map(|view| &*view.name).chain(at_lab.iter().map(|intent| &*intent.name));
             make_unique(&mut intent, &Vec::from_iter(taken));
         }
         let namesakes = own().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
-        let at_lab = state.0.lab_intents.borrow();
         let at_lab =
             at_lab.iter().filter(|other| other.name == intent.name && other.phase != crate::schema::Phase::Deleted);
         let namesakes = namesakes.map(|view| (Some(view.arrived), view.id));

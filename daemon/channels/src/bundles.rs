@@ -224,6 +224,7 @@ mod tests {
             wait: None,
             priority: Default::default(),
             away: None,
+            notify: None,
             services: Vec::new(),
             namespace: None,
             capacity: None,

@@ -3,6 +3,7 @@
 //! `text.rs` writes the file. The comment of a setting is the first paragraph of its field's doc comment; the other
 //! paragraphs are for readers of the code.
 
+mod notify;
 mod runtime;
 mod runtimes;
 mod text;
@@ -20,6 +21,7 @@ use rear_proto::membership::Role;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    notify::Notify,
     runtime::{ContainerEngine, Runtime},
     runtimes::{RUNTIME, add_data_set, add_runtimes},
     text::{runs_containers, with_containers, with_offers, with_price, with_setting},
@@ -81,6 +83,8 @@ kernel::settings! {
         pub offer: Vec<Offer>,
         /// Which node manages the jobs of a lab's members.
         pub lab: Lab,
+        /// Notifications about jobs and problems.
+        pub notify: Notify,
         /// Connections to other nodes.
         pub transport: Transport,
         /// Disk space.
@@ -209,6 +213,7 @@ impl Default for Config {
             expose: IpAddr::V4(Ipv4Addr::LOCALHOST),
             offer: Vec::new(),
             lab: Lab::default(),
+            notify: Notify::default(),
             transport: Transport::default(),
             storage: Storage::default(),
             library: Library::default(),
@@ -331,6 +336,7 @@ impl Config {
             ));
         }
         collector(&self.traces)?;
+        self.notify.check()?;
         self.virtual_nodes.ceiling()?;
         self.virtual_nodes.ports()?;
         self.virtual_nodes.fluidos()?;
@@ -362,7 +368,7 @@ impl Config {
     pub fn agent(&self) -> agent::Config {
         let refuses_foreign_components = self.refuses_foreign_components();
         agent::Config {
-            orchestrator: self.orchestrator.clone(),
+            orchestrator: orchestrator::Config { notify: self.notify.for_jobs(), ..self.orchestrator.clone() },
             rear: rear::Config { offers: self.offer.clone(), refuses_foreign_components, ..self.rear.clone() },
             discovery: self.discovery.clone(),
             contract: self.contract.clone(),

@@ -28,6 +28,8 @@ impl Prefix {
     pub const OPEN_PORTS: Self = Self("executor/open-ports/");
     /// The services that each instance with a stop order can reach on this node.
     pub const SERVICES: Self = Self("executor/services/");
+    /// The events that wait for the operator's command, and the problems that it has been told of.
+    pub const NOTIFICATIONS: Self = Self("executor/notifications/");
     /// The digest of each imported file of an earlier version, by name.
     pub const IMPORTED: Self = Self("executor/imported/");
 

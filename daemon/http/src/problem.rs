@@ -105,6 +105,10 @@ impl Problem {
     pub fn not_found(detail: impl Into<String>) -> Self {
         Refusal::new(Code::NotFound, detail).into()
     }
+
+    pub fn is_not_found(&self) -> bool {
+        self.status == StatusCode::NOT_FOUND
+    }
 }
 
 impl From<Refusal> for Problem {

@@ -90,7 +90,12 @@ impl Job {
 
     /// Returns whether nothing but the table of jobs needs it: it has no results, and none on the way.
     pub(crate) fn is_unused(self: &Arc<Self>) -> bool {
-        Arc::strong_count(self) == 1 && self.stored.borrow().waiting == 0 && self.stored.borrow().length == 0
+        !self.is_in_use() && self.stored.borrow().length == 0
+    }
+
+    /// Returns whether a slot, a delivery or a reader has it, or items are waiting.
+    pub(crate) fn is_in_use(self: &Arc<Self>) -> bool {
+        Arc::strong_count(self) > 1 || self.stored.borrow().waiting > 0
     }
 
     fn send(&self, item: Item) {

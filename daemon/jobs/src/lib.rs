@@ -23,6 +23,7 @@
 //! | `check.rs` | finds results that are missing or damaged |
 //! | `checkpoints.rs` | stores the checkpoints of a task |
 //! | `files.rs` | lists the files in results |
+//! | `sizes.rs` | measures the folders of jobs |
 
 mod after;
 mod calls;
@@ -38,6 +39,7 @@ mod job;
 mod live;
 mod records;
 mod scattered;
+mod sizes;
 mod slot;
 mod store;
 mod streams;
@@ -115,6 +117,7 @@ struct Inner {
     jobs: Mutex<BTreeMap<IntentId, Arc<Job>>>,
     slots: Mutex<BTreeMap<RequestId, Served>>,
     indexes: Indexes,
+    unmeasured: sizes::Unmeasured,
     inputs: Arc<Inputs>,
     /// The results that this node is delivering, by the key of their job.
     offered: Mutex<BTreeMap<Key, worker::Undelivered>>,
@@ -148,6 +151,7 @@ impl Jobs {
             jobs: Mutex::default(),
             slots: Mutex::default(),
             indexes: Indexes::default(),
+            unmeasured: sizes::Unmeasured::default(),
             offered: Mutex::default(),
             forgetting: Notify::new(),
             passed: tokio::sync::Mutex::default(),
@@ -183,6 +187,7 @@ impl Jobs {
     }
 
     fn job(&self, intent: IntentId) -> Arc<Job> {
+        self.0.unmeasured.add(intent);
         let mut jobs = self.0.jobs.lock();
         jobs.retain(|_, job| !job.is_unused());
         let Parts { agent, tasks, stop, floor, .. } = &self.0.parts;

@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{Digest, Key, NodeId, Span};
+use kernel::{Digest, Key, NodeId, Span, readable_size};
+use library::{for_one, kept_part};
 use rear_proto::{Code, Refusal, data::StorageBudget};
 use vfabric::messages::Instance;
 
@@ -86,7 +87,8 @@ impl Claims {
             return None;
         }
         let exceeds = |needed, most, limit: &str| {
-            (needed > most).then(|| format!("the files need {}, but {limit} {}", size(needed), size(most)))
+            (needed > most)
+                .then(|| format!("the files need {}, but {limit} {}", readable_size(needed), readable_size(most)))
         };
         let of_budget = || {
             let budget = by.budget?;
@@ -115,25 +117,8 @@ impl Claims {
     }
 }
 
-fn kept_part(room: u64, kept_share: u8) -> u64 {
-    room / 100 * u64::from(kept_share.min(50))
-}
-
-/// Returns how much of the room a single borrower or user may have.
-pub(super) fn for_one(room: u64, kept_share: u8) -> u64 {
-    room - 2 * kept_part(room, kept_share)
-}
-
 fn bytes(blobs: &Blobs) -> u64 {
     blobs.iter().fold(0, |sum, (_, _, size)| sum.saturating_add(*size))
-}
-
-/// Returns a size for people.
-pub(super) fn size(bytes: u64) -> String {
-    match [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1_u64 << 10)].into_iter().find(|(_, unit)| bytes >= *unit) {
-        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
-        None => format!("{bytes} B"),
-    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use blob_store::manifest::Kind;
 use kernel::Digest;
 use library::Command;
-use orchestrator::local_images::IMPORTED;
 use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, MAX_BLOBS, Reference, RevisionName},
@@ -23,7 +22,7 @@ impl Library {
 
     /// Returns the manifest of an image that `submit` has just imported, even if another import has taken its tag since.
     pub(super) async fn replaced_import(&self, reference: &Reference) -> Option<Digest> {
-        let manifest = reference.manifest().filter(|_| is_imported(&reference.item))?;
+        let manifest = reference.manifest().filter(|_| reference.item.is_imported())?;
         self.image_blobs(manifest).await.ok().map(|_| manifest)
     }
 
@@ -40,9 +39,4 @@ impl Library {
         let blob = |digest| self.touch(digest).map(|size| Blob { digest, size }).ok_or_else(|| missing(digest));
         digests.map(blob).collect()
     }
-}
-
-/// Returns whether an item has the local images that were sent with intents.
-pub(crate) fn is_imported(item: &ItemName) -> bool {
-    item.as_ref().starts_with(IMPORTED)
 }

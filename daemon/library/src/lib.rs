@@ -28,6 +28,7 @@
 //! | `senders.rs` | keeps borrowers from learning what others have sent |
 //! | `allowances.rs` | limits the files of borrowers |
 //! | `shares.rs` | limits the files of users |
+//! | `fullness.rs` | warns when the library is running out of room |
 //! | `users.rs` | keeps users from each other's files |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
 
@@ -39,6 +40,7 @@ mod copy;
 mod domain;
 mod folders;
 mod follow;
+mod fullness;
 mod idle;
 mod import;
 mod inputs;
@@ -98,7 +100,7 @@ pub use self::{
     serve::Reader,
     workloads::{Borrowers, WorkloadLibrary},
 };
-use self::{allowances::size, blob_locks::BlobLocks, idle::Idle};
+use self::{blob_locks::BlobLocks, idle::Idle};
 
 /// Bytes of a blob that are sent at once. Each read of a file passes through another thread.
 const BLOCK: usize = 256 << 10;
@@ -135,6 +137,7 @@ struct Inner {
     unpacking: BlobLocks,
     /// Held from the look at the needed blobs until the others are removed.
     cleaning: tokio::sync::Mutex<()>,
+    fullness: fullness::Fullness,
     prover: proofs::Prover,
     tags: tags::Tags,
     transfers: transfers::Transfers,
@@ -170,6 +173,7 @@ impl Library {
             blob_locks: BlobLocks::default(),
             unpacking: BlobLocks::default(),
             cleaning: tokio::sync::Mutex::default(),
+            fullness: fullness::Fullness::default(),
             prover: proofs::Prover::default(),
             tags: tags::Tags::default(),
             transfers: transfers::Transfers::default(),
@@ -258,9 +262,10 @@ impl Library {
     pub async fn room(&self, bytes: u64, digests: BTreeSet<Digest>) -> Result<LibraryRoom, Refusal> {
         let store = self.0.store.clone();
         let size = store.capacity();
+        let is_disk_limited = self.is_disk_limited();
         let free = size.saturating_sub(store.used());
         if bytes <= free {
-            return Ok(LibraryRoom { size, available: free, later: free, is_share: false });
+            return Ok(LibraryRoom { size, available: free, later: free, is_share: false, is_disk_limited });
         }
         let query = |managers: &agent::Managers, _| {
             let wanted = wanted_manifests(managers).collect();
@@ -273,7 +278,13 @@ impl Library {
             with_contents(&store, wanted, &mut needed);
             let later = store.free_without(now, &needed, &digests);
             with_contents(&store, hosted, &mut needed);
-            Ok(LibraryRoom { size, available: store.free_without(now, &needed, &digests), later, is_share: false })
+            Ok(LibraryRoom {
+                size,
+                available: store.free_without(now, &needed, &digests),
+                later,
+                is_share: false,
+                is_disk_limited,
+            })
         })
         .await
     }
@@ -372,10 +383,10 @@ fn folders_in_use(managers: &agent::Managers) -> impl Iterator<Item = library::F
 /// Returns whether a command can replace or remove a revision.
 fn may_replace(command: &library::Command) -> bool {
     use library::Command::{
-        Ask, Find, Finish, Learn, Release, Remove, Share, Store, Subscribe, Unshare, Unsubscribe, Withdraw,
+        Ask, Find, Finish, Learn, MakeRoom, Release, Remove, Share, Store, Subscribe, Unshare, Unsubscribe, Withdraw,
     };
     match command {
-        Store { .. } | Remove { .. } | Find { .. } => true,
+        Store { .. } | Remove { .. } | MakeRoom { .. } | Find { .. } => true,
         Learn { changes, .. } => !changes.is_empty(),
         Release { .. }
         | Withdraw { .. }
@@ -437,15 +448,15 @@ pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
     };
     let text = match error {
         StoreError::Full { needed, free } => {
-            let needed = size(*needed);
-            let free = size(*free);
+            let needed = kernel::readable_size(*needed);
+            let free = kernel::readable_size(*free);
             format!(
                 "the library has no space: {needed} needed, {free} free. Remove revisions or finished jobs, or raise library.size"
             )
         }
         StoreError::DiskFull { needed, free } => {
-            let needed = size(*needed);
-            let free = size(*free);
+            let needed = kernel::readable_size(*needed);
+            let free = kernel::readable_size(*free);
             format!(
                 "the library's disk is nearly full: {needed} needed, but only {free} can be used without going below \
                  the minimum free space (storage.floor-mib)"

@@ -16,7 +16,7 @@ use rear_proto::{
 };
 use wasm_driver::Cache;
 
-use super::{Library, import::is_imported, workloads::check_mountable};
+use super::{Library, workloads::check_mountable};
 
 /// The most revisions that an error names.
 const MAX_NAMES: usize = 8;
@@ -49,7 +49,7 @@ impl Library {
             // Its uploads are complete, so their files may give way as soon as it has been deleted.
             let references: Vec<_> = intent.library_references().chain(intent.inputs()).collect();
             let named = references.iter().filter_map(Folder::of);
-            let uploaded = named.filter(|folder| folder.is_local() || is_imported(&folder.item));
+            let uploaded = named.filter(|folder| folder.is_local() || folder.item.is_imported());
             self.note_replaceable(uploaded.map(|folder| folder.manifest).collect()).await;
             Ok(())
         })

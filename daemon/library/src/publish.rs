@@ -1,6 +1,9 @@
 //! Stores files as a revision.
 
-use std::{collections::BTreeMap, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
 use agent::Managers;
 use blob_store::{
@@ -19,7 +22,7 @@ use rear_proto::{
 use tokio::sync::mpsc;
 use tokio_util::bytes::{Buf as _, Bytes};
 
-use super::{Library, on_disk, shares::beyond_share};
+use super::{Library, on_disk};
 
 /// Pieces of an upload that wait for the disk.
 const PIECES: usize = 16;
@@ -87,10 +90,9 @@ impl Library {
         size: Option<u64>,
     ) -> Result<Blob, Refusal> {
         let Some(user) = user else { return self.upload(bytes, size).await };
-        let available = self.available_in_share(user).await?;
-        if let Some(size) = size.filter(|size| *size > available) {
-            return Err(beyond_share(size, available));
-        }
+        let share = self.share(user, BTreeSet::new()).await?;
+        share.check(size.unwrap_or(0))?;
+        let available = share.available();
         let mut received = 0;
         let limited = bytes.map(|piece| {
             let piece = piece?;
@@ -98,9 +100,7 @@ impl Library {
             if received > available { Err(io::ErrorKind::QuotaExceeded.into()) } else { Ok(piece) }
         });
         let stored = self.upload(limited, size).await;
-        if received > available {
-            return Err(beyond_share(received, available));
-        }
+        share.check(received)?;
         let blob = stored?;
         // The user's other uploads may have taken the space meanwhile.
         let admitted = self.admit(Held { user, digest: blob.digest, bytes: blob.size, is_complete: true }).await;

@@ -15,7 +15,7 @@ use rear_proto::{
 };
 use vfabric::messages::Instance;
 
-use crate::{Library, import::is_imported, with_contents};
+use crate::{Library, with_contents};
 
 /// Who provides the blobs of an item to a workload.
 #[derive(Debug, Clone, Copy)]
@@ -125,7 +125,7 @@ pub(crate) fn with_copies(store: &Store, manifests: BTreeSet<(Key, Digest)>, nee
 }
 
 fn is_published(item: &ItemName) -> bool {
-    item.local_folder().is_none() && item.as_ref() != JOB_INPUT && !is_imported(item)
+    item.local_folder().is_none() && item.as_ref() != JOB_INPUT && !item.is_imported()
 }
 
 /// Returns `None` unless the borrower's domain is certain. A supernode may buy for other domains without naming them.

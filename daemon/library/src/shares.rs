@@ -1,7 +1,4 @@
-//! Limits what each user of this node stores in its library.
-//!
-//! A user may have as much of the room as a single borrower may. Here, the room is the space that the files of the owner and of the
-//! other users leave, so each user leaves some for the next.
+//! Measures the disk for the library manager, which decides on each user's share.
 
 use std::collections::BTreeSet;
 
@@ -9,40 +6,10 @@ use agent::Managers;
 use blob_store::{Store, UploadId};
 use daemon_schema::LibraryRoom;
 use kernel::Digest;
-use library::{Command, FolderCommand, Held, State};
-use rear_proto::{
-    Code, Refusal,
-    library::{Blob, ItemName, RevisionName},
-    user::UserName,
-};
+use library::{Cached, Command, FolderCommand, Held, Survey, UserShare, for_one};
+use rear_proto::{Code, Refusal, user::UserName};
 
-use super::{
-    Library,
-    allowances::{for_one, size},
-    hosted_manifests,
-    import::is_imported,
-    on_disk,
-    users::manifests_of,
-    wanted_manifests, with_contents,
-};
-
-/// A user's part of the library, apart from some blobs that the user is about to send.
-#[derive(Default)]
-struct Share {
-    limit: u64,
-    /// The bytes that the user's intents and uploads need.
-    needed: u64,
-    /// The bytes that only the user's unused folders and images need.
-    cached: u64,
-    /// The blobs that the user no longer needs.
-    spare: Vec<Held>,
-}
-
-impl Share {
-    const fn available(&self) -> u64 {
-        self.limit.saturating_sub(self.needed)
-    }
-}
+use super::{Library, hosted_manifests, on_disk, users::manifests_of, wanted_manifests, with_contents};
 
 impl Library {
     /// Limits the room for an upload with these blobs to the share of a user.
@@ -55,18 +22,21 @@ impl Library {
         digests: BTreeSet<Digest>,
         room: LibraryRoom,
     ) -> Result<LibraryRoom, Refusal> {
-        let share = self.share(user, digests, None).await?;
+        let share = self.share(user, digests).await?;
         Ok(LibraryRoom {
             size: room.size.min(share.limit),
             available: room.available.min(share.available()),
             later: room.later.min(share.available()),
             is_share: true,
+            ..room
         })
     }
 
-    /// Returns the most bytes that a user may add.
-    pub(crate) async fn available_in_share(&self, user: UserName) -> Result<u64, Refusal> {
-        Ok(self.share(user, BTreeSet::new(), None).await?.available())
+    /// Returns a user's share, apart from the blobs that the user is `sending`.
+    pub(crate) async fn share(&self, user: UserName, sending: BTreeSet<Digest>) -> Result<UserShare, Refusal> {
+        let survey = self.survey(user, None).await?;
+        let query = move |managers: &Managers, _| managers.library.share_of(user, &survey, &sending);
+        Ok(self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?)
     }
 
     /// Counts a blob towards a user's share, if it fits.
@@ -78,29 +48,28 @@ impl Library {
         Ok(())
     }
 
-    /// Drops a user's unused folders and images until a blob fits into both the user's share and the library. Drops none if it can't
-    /// fit into the share.
+    /// Has the manager drop a user's cached folders and images until a blob fits into both the user's share and the library.
     pub(crate) async fn make_room_in_share(&self, blob: Held) -> Result<(), Refusal> {
         let Held { user, digest, bytes, is_complete } = blob;
         let store = &self.0.store;
+        // A survey reads all manifests, and isn't needed if everything that the user has fits into the free space alone.
         let others = self.held_by(user).await.into_iter().filter(|held| held.digest != digest);
         let total = others.fold(bytes, |sum, held| sum.saturating_add(held.bytes));
         if total <= for_one(store.capacity().saturating_sub(store.used()), self.0.kept_share) {
             return Ok(());
         }
+
+        let arrived = if is_complete { bytes } else { self.unfinished_bytes(Some(user), digest).await };
+        let missing = bytes.saturating_sub(arrived);
+        let mut lacks_space = false;
         loop {
-            let share = self.share(user, BTreeSet::from([digest]), is_complete.then_some(digest)).await?;
-            if share.needed.saturating_add(bytes) > share.limit {
-                return Err(beyond_share(bytes, share.available()));
-            }
-            let fits_share = bytes + share.cached <= share.available();
-            self.change_folders(FolderCommand::Release(share.spare)).await;
-            let arrived = if is_complete { bytes } else { self.unfinished_bytes(Some(user), digest).await };
-            let missing = bytes.saturating_sub(arrived);
+            let survey = Box::new(self.survey(user, is_complete.then_some(digest)).await?);
+            self.change(Command::MakeRoom { blob, survey, lacks_space }).await?;
             if !store.fits(missing) {
                 self.remove_unused(Store::drop_replaced).await;
             }
-            if share.cached == 0 || fits_share && store.fits(missing) || !self.drop_oldest_of(user).await {
+            lacks_space = !store.fits(missing);
+            if !lacks_space || self.share(user, BTreeSet::from([digest])).await?.oldest.is_none() {
                 return Ok(());
             }
         }
@@ -111,9 +80,11 @@ impl Library {
     /// # Errors
     /// If the node is shutting down.
     pub async fn remove_leftovers_of(&self, user: UserName) -> Result<(), Refusal> {
-        let images = self.0.agent.read(move |managers, _| images_of(managers, user)).await;
-        for (item, revision, _) in images.map_err(|_| Code::Unavailable)? {
-            self.change(Command::Remove { item, revision }).await?;
+        let cached = self.0.agent.read(move |managers, _| managers.library.cached_by(user)).await;
+        for (cached, _) in cached.map_err(|_| Code::Unavailable)? {
+            if let Cached::Image(item, revision) = cached {
+                self.change(Command::Remove { item, revision }).await?;
+            }
         }
         let all: Vec<Held> = self.read_folders(|folders| folders.held().copied().collect()).await;
         let store = self.0.store.clone();
@@ -138,11 +109,17 @@ impl Library {
     pub(crate) async fn release_spare_blobs(&self) {
         let users: BTreeSet<_> = self.read_folders(|folders| folders.held().map(|held| held.user).collect()).await;
         for user in users {
-            let spare = self.share(user, BTreeSet::new(), None).await.unwrap_or_default().spare;
+            let spare = self.share(user, BTreeSet::new()).await.unwrap_or_default().spare;
             if !spare.is_empty() {
                 self.change_folders(FolderCommand::Release(spare)).await;
             }
         }
+    }
+
+    /// Returns whether the disk is too full for the library to reach its size.
+    pub(crate) fn is_disk_limited(&self) -> bool {
+        let store = &self.0.store;
+        store.capacity() < store.used().saturating_add(store.free())
     }
 
     async fn held_by(&self, user: UserName) -> Vec<Held> {
@@ -150,85 +127,46 @@ impl Library {
     }
 
     /// `sent` is a blob that has just arrived from the user, and isn't held yet.
-    async fn share(&self, user: UserName, sending: BTreeSet<Digest>, sent: Option<Digest>) -> Result<Share, Refusal> {
+    async fn survey(&self, user: UserName, sent: Option<Digest>) -> Result<Survey, Refusal> {
         let held = self.held_by(user).await;
         let query = move |managers: &Managers, _| {
-            let folders = managers.library.folders();
-            let kept = folders.kept().filter(|kept| kept.borrower.is_none() && !kept.is_deleted);
-            let kept = kept.filter(|kept| folders.name_for(user, &kept.folder.item).is_some());
-            let images = images_of(managers, user).into_iter().map(|(_, _, manifest)| manifest);
-            let cached: Vec<_> = kept.map(|kept| kept.folder.manifest).chain(images).collect();
             let of_revisions: BTreeSet<_> = managers.library.blobs().collect();
-            (of_revisions, wanted_manifests(managers).collect::<Vec<_>>(), manifests_of(managers, user), cached)
+            let wanted: Vec<_> = wanted_manifests(managers).collect();
+            let own = manifests_of(managers, user);
+            let in_use = hosted_manifests(managers).chain(own.iter().copied()).collect();
+            (of_revisions, wanted, own, in_use, managers.library.cached_by(user))
         };
-        let (mut staying, wanted, used, cached) = self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?;
-        let used = self.blobs_behind(used).await?;
-        let cached = self.blobs_behind(cached).await?;
+        let (mut staying, wanted, own, in_use, cached) =
+            self.0.agent.read(query).await.map_err(|_| Code::Unavailable)?;
+        let used = self.blobs_behind(own).await?;
         let store = self.0.store.clone();
         let now = self.0.clock.read();
         let kept_share = self.0.kept_share;
+        let mut survey = Survey { is_disk_limited: self.is_disk_limited(), kept_share, in_use, ..Survey::default() };
+
         on_disk(move || {
             with_contents(&store, wanted, &mut staying);
             let counted = held.iter().filter(|held| held.is_complete && held.bytes > 0).map(|held| held.digest);
-            let mut room = store.free_without(now, &staying, &counted.chain(sent).collect());
-            let mut share = Share::default();
+            survey.room = store.free_without(now, &staying, &counted.chain(sent).collect());
             for held in held {
                 let received = store.length(upload_of(&held)).ok();
-                room += received.unwrap_or(0);
-                if sending.contains(&held.digest) {
-                    continue;
-                }
+                survey.room += received.unwrap_or(0);
                 let is_here = held.is_complete && store.size(held.digest).is_some();
-                if received.is_some() || is_here && (used.contains(&held.digest) || store.is_awaited(held.digest, now))
-                {
-                    share.needed += held.bytes;
-                } else if is_here && cached.contains(&held.digest) {
-                    share.cached += held.bytes;
-                } else {
-                    share.spare.push(held);
+                let is_wanted = used.contains(&held.digest) || store.is_awaited(held.digest, now);
+                let is_needed = received.is_some() || is_here && is_wanted;
+                if !is_needed {
+                    survey.unused.push(held);
                 }
             }
-            Ok(Share { limit: for_one(room, kept_share), ..share })
+            for (_, manifest) in cached {
+                let blobs = survey.contents.entry(manifest).or_default();
+                with_contents(&store, vec![manifest], blobs);
+                blobs.retain(|digest| store.size(*digest).is_some());
+            }
+            Ok(survey)
         })
         .await
     }
-
-    /// Drops the user's unused folder that was used longest ago, or else the oldest unused image. Returns `false` if there is none.
-    async fn drop_oldest_of(&self, user: UserName) -> bool {
-        let query = move |managers: &Managers, _| {
-            let in_use: BTreeSet<_> = hosted_manifests(managers).chain(manifests_of(managers, user)).collect();
-            let folders = managers.library.folders();
-            let folder = folders.idle(&in_use).into_iter().find(|(_, kept)| {
-                kept.borrower.is_none() && !kept.is_deleted && folders.name_for(user, &kept.folder.item).is_some()
-            });
-            let image = images_of(managers, user).into_iter().find(|(_, _, manifest)| !in_use.contains(manifest));
-            (folder, image)
-        };
-        match self.0.agent.read(query).await.unwrap_or_default() {
-            (Some((key, _)), _) => {
-                self.change_folders(FolderCommand::Evict(key)).await;
-                true
-            }
-            (None, Some((item, revision, _))) => self.change(Command::Remove { item, revision }).await.is_ok(),
-            (None, None) => false,
-        }
-    }
-}
-
-/// Returns the local images that a user has sent, with their manifests, starting with the oldest.
-fn images_of(managers: &Managers, user: UserName) -> Vec<(ItemName, RevisionName, Digest)> {
-    let mut images = Vec::new();
-    for (item, known) in managers.library.items().filter(|(item, _)| is_imported(item)) {
-        for (name, revision) in known.revisions.iter().filter(|(_, revision)| revision.state == State::Draft) {
-            if let Some(Blob { digest, .. }) = revision.blobs.first()
-                && managers.library.folders().holds(user, *digest)
-            {
-                images.push((revision.change, (item.clone(), name.clone(), *digest)));
-            }
-        }
-    }
-    images.sort();
-    images.into_iter().map(|(_, image)| image).collect()
 }
 
 /// Returns the name of a user's upload of a blob.
@@ -239,15 +177,4 @@ pub(crate) fn upload_key(user: Option<UserName>, digest: Digest) -> Digest {
 
 fn upload_of(held: &Held) -> UploadId {
     UploadId::named(upload_key(Some(held.user), held.digest))
-}
-
-/// Returns the refusal of an upload that has at least this many bytes.
-pub(crate) fn beyond_share(bytes: u64, available: u64) -> Refusal {
-    let text = format!(
-        "your share of the library has no space: {} needed, {} free. Delete the jobs that `tombolo library folders` \
-         shows, run `tombolo library forget --all`, or ask the node's operator to raise library.size",
-        size(bytes),
-        size(available)
-    );
-    Refusal::new(Code::Storage, text)
 }

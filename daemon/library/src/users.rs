@@ -12,7 +12,7 @@ use rear_proto::{
     user::UserName,
 };
 
-use super::{Library, import::is_imported, on_disk, pin, with_contents};
+use super::{Library, on_disk, pin, with_contents};
 
 impl Library {
     /// Does what [`Self::touch`] does, unless the blob isn't for this user.
@@ -65,7 +65,7 @@ impl Library {
     pub async fn check_reference(&self, user: Option<UserName>, reference: Reference) -> Result<(), Refusal> {
         let Some(user) = user else { return Ok(()) };
         let is_upload = Folder::of(&reference).is_some_and(|folder| folder.is_local());
-        if !is_upload && !is_imported(&reference.item) {
+        if !is_upload && !reference.item.is_imported() {
             return Ok(());
         }
         let text = format!("{reference} isn't one of your uploads to this node: send the files themselves again");
@@ -107,7 +107,7 @@ impl Library {
         item: &ItemName,
         revision: RevisionName,
     ) -> Result<(), Refusal> {
-        let Some(user) = user.filter(|_| !is_imported(item)) else { return Ok(()) };
+        let Some(user) = user.filter(|_| !item.is_imported()) else { return Ok(()) };
         let blobs = self.contents(item, revision).await?.blobs().into_keys().collect();
         self.hold(user, self.foreign(user, blobs).await?, |_| 0).await;
         Ok(())
@@ -132,7 +132,7 @@ impl Library {
             if digests.is_empty() {
                 return (digests, Vec::new());
             }
-            let published = managers.library.items().filter(|(name, _)| !is_imported(name));
+            let published = managers.library.items().filter(|(name, _)| !name.is_imported());
             let revisions = published.flat_map(|(_, item)| item.revisions.values());
             for blob in revisions.filter(|revision| revision.exists()).flat_map(|revision| &revision.blobs) {
                 digests.remove(&blob.digest);

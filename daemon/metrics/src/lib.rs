@@ -45,6 +45,16 @@ type LedgerReader = Arc<dyn Fn() -> LedgerMetrics + Send + Sync>;
 #[derive(Clone)]
 pub struct Metrics(Arc<Inner>);
 
+/// What the executors know, and the agent doesn't.
+pub struct Readings {
+    pub warnings: Vec<WarningKind>,
+    pub relayed_connections: usize,
+    pub relayed_bytes: u64,
+    /// The most bytes that the library can hold.
+    pub library_size: u64,
+    pub library_used: u64,
+}
+
 struct Inner {
     started: f64,
     data: PathBuf,
@@ -116,21 +126,15 @@ impl Metrics {
         let _ = self.0.tunnels.set(tunnels);
     }
 
-    /// Returns all metrics as text. `warning` is one that the agent doesn't know, and `relayed` has the number of connections
-    /// that this node relays for its pools, and their bytes so far.
+    /// Returns all metrics as text.
     ///
     /// # Errors
     /// When the node is shutting down.
-    pub async fn text(
-        &self,
-        agent: &AgentHandle,
-        warning: Option<WarningKind>,
-        relayed: (usize, u64),
-    ) -> Result<String, NodeStopping> {
+    pub async fn text(&self, agent: &AgentHandle, readings: Readings) -> Result<String, NodeStopping> {
         let Inner { started, data, ledger, tunnels, counted } = &*self.0;
         let traffic = tunnels.get().map(Tunnels::traffic).unwrap_or_default();
         let mut sums = agent.read(tables::sums).await?;
-        sums.warnings.extend(warning);
+        sums.warnings.extend(readings.warnings);
         let mut out = Registry::default();
         out.register(
             "process_start_time_seconds",
@@ -173,6 +177,10 @@ impl Metrics {
         to.register("ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
         let free = free_space(data).unwrap_or_default();
         to.register("storage_free_bytes", "Free space on the disk of the data directory", whole(free));
+        let text = "The most that the library can hold: `library.size`, or less if its disk is too full for that";
+        to.register("library_size_bytes", text, whole(readings.library_size));
+        let text = "Size of the library's files, including unused ones that it would delete to make room";
+        to.register("library_used_bytes", text, whole(readings.library_used));
         let bytes = Family::<Labels, Counter>::default();
         for (direction, count) in [("to_provider", traffic.0), ("to_consumer", traffic.1)] {
             bytes.get_or_create(&vec![("direction", direction.to_owned())]).inc_by(count);
@@ -181,9 +189,13 @@ impl Metrics {
         to.register(
             "relayed_connections",
             "Connections that this node is relaying between other members of a pool",
-            whole(relayed.0 as u64),
+            whole(readings.relayed_connections as u64),
         );
-        to.register("relayed_bytes", "Bytes relayed between other members of a pool", ConstCounter::new(relayed.1));
+        to.register(
+            "relayed_bytes",
+            "Bytes relayed between other members of a pool",
+            ConstCounter::new(readings.relayed_bytes),
+        );
         sums.add_to(to);
         let mut text = String::new();
         // A String accepts everything.

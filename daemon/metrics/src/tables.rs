@@ -11,7 +11,7 @@ use prometheus_client::{metrics::gauge::ConstGauge, registry::Registry};
 use rear::Status;
 use rear_proto::membership::Role;
 
-use super::family;
+use super::{family, whole};
 
 /// The sums at one time.
 #[derive(Default)]
@@ -26,6 +26,7 @@ pub(super) struct Sums {
     /// The longest time that an intent has waited.
     waiting: f64,
     peers: BTreeMap<(&'static str, bool), u64>,
+    lost_servers: usize,
     partners: BTreeMap<String, bool>,
     /// The virtual nodes that are ready, and the others.
     virtual_nodes: [u64; 2],
@@ -62,6 +63,7 @@ pub(super) fn sums(managers: &Managers, now: Time) -> Sums {
     for member in managers.federation.members().filter(|member| !member.revoked) {
         *sums.peers.entry(("own", member.connected)).or_default() += 1;
     }
+    sums.lost_servers = daemon_views::servers::lost(managers, now).len();
     // Only supernodes connect to partners.
     let is_supernode = managers.federation.own_domain().role() == Role::Supernode;
     for partner in managers.federation.partners(now).filter(|_| is_supernode) {
@@ -132,6 +134,11 @@ impl Sums {
             "peers",
             "Other nodes, by their relationship to this domain (realm) and whether they are connected",
             family(rows),
+        );
+        to.register(
+            "lost_servers",
+            "Members that have been disconnected for a minute or more, apart from those that offer nothing",
+            whole(self.lost_servers as u64),
         );
         let [ready, others] = self.virtual_nodes;
         let rows = [(true, ready), (false, others)]

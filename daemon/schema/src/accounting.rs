@@ -21,6 +21,9 @@ pub struct UsageQuery {
     pub partner: Option<String>,
     /// Only the usage of this user. A user's token never sees that of others.
     pub user: Option<String>,
+    /// Leaves out the usage at a member's lab's node. Otherwise, the call fails if that node can't be reached.
+    #[serde(default)]
+    pub here: bool,
     /// Read by the code that pages all lists. It is named here so that only mistyped filters are refused.
     #[schemars(skip)]
     pub after: Option<String>,

@@ -1,6 +1,6 @@
 //! `/v1/contracts`: contracts.
 
-use kernel::{ContractId, Digest, FlavourId, NodeId, Span, Time};
+use kernel::{ContractId, Digest, FlavourId, Key, NodeId, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,9 @@ pub struct Contract {
     pub id: ContractId,
     /// The hash of the encoded contract, which is the same for both parties.
     pub digest: Digest,
+    /// The id of the borrower's request. The contracts of all hops between the borrower and the provider have the same.
+    #[serde(default)]
+    pub request: Option<Key>,
     /// The buying node.
     pub buyer: NodeId,
     /// The selling node.

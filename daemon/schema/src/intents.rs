@@ -24,6 +24,10 @@ pub struct Intent {
     /// The name of the lab's node that manages the intent; left out if this node does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lab: Option<String>,
+    /// Whether the lab's node has lost the intent, because it was restored from an earlier backup; left out if not. The
+    /// intent's `phase` is then `Failed`, and it can only be deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
     /// `Pending`, `Discovering`, `Reserving`, `Peering`, `Deploying`, `Running`, `Succeeded`, `Failed` or `Deleted`.
     pub phase: Phase,
     /// The reason for the intent's phase, if there is one.
@@ -356,6 +360,11 @@ pub struct Step {
     pub workload: Option<String>,
     /// The action, as a sentence.
     pub what: EnumValue,
+    /// What the step has sent or received, as text: the `selector`, the number of matching `offers`, an order's
+    /// `request` id, `flavour`, `amount` and `maxPrice`, or the `contract` and its `price`. Left out if there is
+    /// nothing to show.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub details: BTreeMap<String, String>,
 }
 
 /// The body of `POST /v1/intents`.

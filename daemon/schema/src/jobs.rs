@@ -44,6 +44,9 @@ pub struct Tasks {
     pub running: Vec<RunningTask>,
     /// The first 20 failed tasks.
     pub failures: Vec<FailedTask>,
+    /// Why the tasks have failed, in one line that covers all of them; left out if none has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure_summary: Option<String>,
     /// The estimated time remaining, in milliseconds; `null` if there is no estimate yet.
     pub remaining_ms: Option<u64>,
     /// Whether the job has ended, so that no more tasks run unless it is retried.
@@ -52,6 +55,9 @@ pub struct Tasks {
     /// `Failed`, because some tasks haven't succeeded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
+    /// The bytes that the job's results and checkpoints take on the disk of the node that manages it.
+    #[serde(default)]
+    pub results_size: u64,
     /// Whether the job has ended, and nobody has fetched all of its results; left out if not. Such a job never expires.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfetched: bool,

@@ -29,6 +29,7 @@
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
 //! | `users.rs`, `lab.rs` | users and their limits; who manages a member's jobs |
+//! | `queue.rs`, `lab_figures.rs` | everybody's running and waiting work; what a member shows of its lab |
 //! | `process.rs` | the daemon's process |
 //! | `versions.rs` | nodes whose version can't work with this one |
 //! | `enums.rs`, `open_enum.rs` | phases, states and other enumerations; the macro that declares them |
@@ -56,6 +57,7 @@ mod gpus;
 mod intents;
 mod jobs;
 mod lab;
+mod lab_figures;
 mod lending;
 mod library;
 mod loans;
@@ -71,6 +73,7 @@ mod pools;
 mod problem;
 mod process;
 mod ps;
+mod queue;
 mod ratings;
 mod receipts;
 mod records;
@@ -131,7 +134,8 @@ pub use jobs::{
     Position, ResultArchive, Results, RetryBody, RunningTask, ScatteredInput, ShellOptions, SlotPrice, StoredResults,
     TaskOutput, TaskResult, TaskUsage, Tasks,
 };
-pub use lab::{LAB_PREFIX, Lab};
+pub use lab::{LAB_PREFIX, Lab, LabJobs};
+pub use lab_figures::{HereQuery, LabSummary, StatusQuery};
 pub use lending::{Guest, LendingStatus, LendingTermsBody, PauseBody};
 pub use library::{
     Architectures, CheckRevisionBody, DeleteFoldersBody, Fetched, FileAttributes, FolderBody, FolderParts,
@@ -157,6 +161,7 @@ pub use pools::{FormerLab, Pool, PoolBody, PoolInvitation, PoolInvitationBody, P
 pub use problem::{ApiError, LAB_REFUSES, LAB_UNREACHABLE, STOPPING};
 pub use process::{DaemonProcess, VERSION_HEADER};
 pub use ps::{RunningWorkload, StoredWorkload};
+pub use queue::QueueEntry;
 pub use ratings::Rating;
 pub use receipts::{Receipt, ReceiptQuery, ReceiptSide, SignedHours, SignedUse, UsageSigned};
 pub use records::{
@@ -174,7 +179,7 @@ pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChange
 pub use tasks::{OutputTail, TaskDetails, TaskPage, TaskStatus};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
-pub use users::User;
+pub use users::{User, UserRemoved};
 pub use versions::{IncompatiblePeer, OtherVersion, StrandedIntent};
 pub use volumes::{
     ApplicationBackups, Backup, BackupBody, CopyProgress, HostedVolume, LocalMount, ResizeBody, VOLUME_PROTOCOL,

@@ -117,6 +117,9 @@ pub struct LibraryRoom {
     /// Whether these numbers describe the share of the caller's user, rather than the whole library.
     #[serde(default)]
     pub is_share: bool,
+    /// Whether the disk is too full for the library to reach `library.size`.
+    #[serde(default)]
+    pub is_disk_limited: bool,
 }
 
 /// The contents of a folder, as files of the library. This is also the response to `POST /v1/library/parts`.

@@ -12,6 +12,10 @@ use super::{Amounts, AmountsBody, ReservationState, an_hour};
 pub struct Reservation {
     /// The reservation's id.
     pub id: Key,
+    /// The id of the borrower's request. The reservations and contracts of all hops between the borrower and the
+    /// provider have the same.
+    #[serde(default)]
+    pub request: Option<Key>,
     /// The id of the offer (flavour) that the capacity comes from.
     pub flavour: FlavourId,
     /// The reserved resources.

@@ -28,9 +28,11 @@ routes! {
     lending() -> Route<Get, Vec<Lending>> = Read "/v1/lending";
     /// The workloads that run on this node and the workloads that this node has placed on other nodes, with their resource usage
     ps() -> Route<Get, Vec<RunningWorkload>> = Read "/v1/ps";
+    /// Everybody's running and waiting work; a member returns that of its lab's node, and its own
+    queue() -> Route<Get, Vec<QueueEntry>> = Read "/v1/queue";
     /// The disk space of the workloads on this machine, including kept data
     hosted_data() -> Route<Get, Vec<StoredWorkload>> = Read "/v1/hosted/data";
-    /// Hours and costs by month, day, partner and user
+    /// Hours and costs by month, day, partner and user; a member adds those of its user at its lab's node
     usage() -> Route<Get, Vec<UsageSum>> = Read "/v1/usage";
     /// The monthly usage totals that this node and its partners have signed
     receipts() -> Route<Get, Vec<Receipt>> = Read "/v1/receipts";
@@ -60,8 +62,12 @@ routes! {
     token(name) -> Route<Delete, Revoked> = Admin "/v1/tokens/{name}";
     /// Whether the node of this member's lab can manage its jobs
     lab() -> Route<Get, Lab> = Read "/v1/lab";
-    /// Users, with their limits and the resources that they have reserved
+    /// The caller's intents that have changed since an earlier call, from which a member keeps its copy of them
+    lab_jobs() -> Route<Get, LabJobs> = Read "/v1/lab/jobs";
+    /// Users, with their limits and the resources that they have reserved; a member adds the figures of its lab's node
     users() -> Route<Get, Vec<User>> = Read "/v1/users";
+    /// Removes a user's nodes, tokens, invitations and limit; the user's workloads and files stay
+    remove_user(name) -> Route<Delete, UserRemoved> = Admin "/v1/users/{name}";
     /// Changes a user's limits for the given resources
     user_limit(name) -> Route<Post<AmountsBody>, User> = Admin "/v1/users/{name}/limit";
     /// Creates a login code that gives a browser the caller's permissions

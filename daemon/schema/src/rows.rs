@@ -3,9 +3,9 @@
 use super::{
     Allocation, ApplicationBackups, Candidate, Contract, Eviction, Federation, Flavour, HostedVolume, HostedWorkload,
     Intent, IntentEvent, IntroducedDomain, KeptFolder, Lending, LibrarySubscription, ListedPartner, LoanStatus,
-    Machine, Member, NodePoint, Obstacle, PartnershipRequest, Peer, Pool, Rating, Reachability, Receipt, ReplicaGpu,
-    Reservation, Revision, Router, RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum, User,
-    VirtualNode, Volume, Zone,
+    Machine, Member, NodePoint, Obstacle, PartnershipRequest, Peer, Pool, QueueEntry, Rating, Reachability, Receipt,
+    ReplicaGpu, Reservation, Revision, Router, RunningWorkload, Status, StoredWorkload, Subscription, Token, UsageSum,
+    User, VirtualNode, Volume, Zone,
 };
 
 /// A row of a list.
@@ -85,6 +85,7 @@ rows! {
     PartnershipRequest, |row| "key" => ("{}", row.key), short: Some(row.domain.clone()), "state" => Some(&row.state);
     Peer, |row| "node" => ("{}", row.node);
     Pool, |row| "id" => ("{}", row.id), short: Some(row.name.clone());
+    QueueEntry, |row| "id" => ("{}", row.id), "state" => Some(row.state.name());
     Rating, |row| "peer" => ("{}", row.peer);
     Reachability, |row| "node" => ("{}", row.node);
     Receipt, |row| "month/node/signedAt" => ("{}/{}/{}", row.month, row.sides[1].node, row.sides[1].signed_at.0);

@@ -59,6 +59,9 @@ pub struct Status {
     pub unfinished_jobs: usize,
     /// The node's ten oldest unfinished jobs.
     pub jobs: Vec<UnfinishedJob>,
+    /// The work at a member's lab; left out unless the query has `lab=true`, and on other nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lab: Option<super::LabSummary>,
     /// Number of ended contracts and intents whose data the node keeps.
     pub kept: usize,
     /// The size of the data that the node keeps for ended contracts and intents, as far as it is known.
@@ -167,8 +170,8 @@ pub struct DuplicateNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
     /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`, `ports`,
-    /// `supernodes`, `partners`, `access`, `proposals`, `intents`, `schedules`, `silence`, `data`, `repaired`, `engine`,
-    /// `gpus` or `version`.
+    /// `supernodes`, `partners`, `access`, `proposals`, `intents`, `schedules`, `silence`, `data`, `notifications`, `repaired`, `engine`,
+    /// `gpus`, `members`, `library` or `version`.
     pub kind: EnumValue,
     /// The problem.
     pub text: String,

@@ -27,6 +27,8 @@ pub struct Report {
     user: Option<String>,
     /// The user whose token asks.
     caller: Option<UserName>,
+    /// The member that asks for that user. It counts its own contracts, so the report leaves them out.
+    member: Option<NodeId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +45,7 @@ impl Report {
     pub fn new(
         UsageQuery { from, to, by, partner, user, .. }: UsageQuery,
         caller: Option<UserName>,
+        member: Option<NodeId>,
     ) -> Result<Self, String> {
         let days =
             from.as_deref().map_or(Ok(Day::ALL), days_of)?.start..to.as_deref().map_or(Ok(Day::ALL), days_of)?.end;
@@ -56,7 +59,7 @@ impl Report {
             "user" => Ok(Group::User),
             _ => Err(format!("cannot group by {word:?}: use month, day, partner or user")),
         });
-        Ok(Self { days, by: by.collect::<Result<_, _>>()?, partner, user, caller })
+        Ok(Self { days, by: by.collect::<Result<_, _>>()?, partner, user, caller, member })
     }
 
     /// Returns the groups that have any usage, oldest first.
@@ -65,7 +68,9 @@ impl Report {
         // Names are slow to look up and compare, so the days are added up first.
         let mut accounts = BTreeMap::<_, Sum>::new();
         for (day, account, sum) in managers.contract.usage().sums(now, self.days.clone()) {
-            if sum.amounts != Amounts::default() && (self.caller.is_none() || self.caller == account.user) {
+            let is_visible = self.caller.is_none() || self.caller == account.user;
+            let is_counted_by_member = self.member.is_some() && self.member == account.member;
+            if sum.amounts != Amounts::default() && is_visible && !is_counted_by_member {
                 let date = day.date();
                 let period = (by(Group::Month).then(|| date.first_of_month()), by(Group::Day).then_some(date));
                 *accounts.entry((period, account)).or_default() += sum;

@@ -25,10 +25,9 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         view.clone();
     let running =
         running.into_iter().map(|RunningTask { task, workload, node }| schema::RunningTask { task, workload, node });
-    let failures = failures.into_iter().map(|FailedTask { task, cause, is_result_lost }| {
-        let reason =
-            if is_result_lost { "its stored result is missing or damaged".to_owned() } else { describe(cause) };
-        schema::FailedTask { task, failure: schema::Failure { reason, ..failure(cause) } }
+    let failures = failures.into_iter().map(|failed: FailedTask| schema::FailedTask {
+        task: failed.task,
+        failure: schema::Failure { reason: failed.reason(), ..failure(failed.cause) },
     });
     let (files, out): (Vec<_>, Vec<_>) = out.into_iter().partition(|out| out.kind == OutKind::File);
     schema::Tasks {
@@ -44,9 +43,11 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         interruptions: view.interruptions,
         running: running.collect(),
         failures: failures.collect(),
+        failure_summary: view.failure_summary.clone(),
         remaining_ms: remaining.map(|span| span.0),
         ended: has_ended,
         stopped: view.is_stopped,
+        results_size: view.results_size,
         unfetched: view.is_unfetched,
         uncollected: view.has_uncollected_results,
         prices: view

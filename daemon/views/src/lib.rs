@@ -2,16 +2,18 @@
 //!
 //! | subject | files |
 //! |---|---|
-//! | tables as JSON | `tables.rs`, `jobs.rs`, `ps.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
+//! | tables as JSON | `tables.rs`, `jobs.rs`, `ps.rs`, `queue.rs`, `federations.rs`, `gpus.rs`, `volumes.rs`, `page.rs` |
 //! | the tables that sled holds | `listings.rs`, `stored_listings.rs` |
 //! | events of intents, and what commands would do to their data | `events.rs`, `consequences.rs` |
-//! | warnings | `warnings.rs`, `kept.rs`, `lost_access.rs`, `versions.rs` |
+//! | warnings | `warnings.rs`, `kept.rs`, `lost_access.rs`, `servers.rs`, `versions.rs` |
 //! | capacity | `capacity.rs`, `survey.rs`, `machines.rs`, `lending.rs` |
 //! | other domains, and what a supernode tells its members about them | `partners.rs`, `loans.rs`, `pools.rs`, `labs.rs`, `report.rs` |
+//! | the log's lines about members, contracts and jobs | `activity_log.rs` |
 //! | hours and costs | `accounting.rs` |
 //! | names and addresses of other nodes | `providers.rs`, `connections.rs` |
 
 pub mod accounting;
+pub mod activity_log;
 pub mod capacity;
 pub mod connections;
 pub mod consequences;
@@ -32,7 +34,9 @@ pub mod pools;
 pub mod ports;
 pub mod providers;
 pub mod ps;
+pub mod queue;
 pub mod report;
+pub mod servers;
 pub mod stored_listings;
 pub mod survey;
 pub mod tables;

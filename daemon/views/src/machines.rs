@@ -21,12 +21,10 @@ pub fn table(managers: &Managers, now: Time, reported: &[Terms], own_lab: &str) 
         let name = managers.federation.own_domain().display_name();
         rows.extend(of_provider(&Provider { name, ..this_node }, own_lab));
     }
-    let laptops = managers.federation.rosters().member_users();
     for (provider_id, provider) in survey::others(managers, now, reported) {
         let is_expected = match provider_id {
             ProviderId::Domain(_) => !provider.limits.is_empty(),
-            // A member without offers may have none to make. If it is offline, only its user shows that.
-            ProviderId::Member(node) => provider.access == Access::Offline && !laptops.contains_key(&node),
+            ProviderId::Member(_) => provider.access == Access::Offline && !provider.is_laptop,
         };
         if is_expected || !provider.offers.is_empty() {
             rows.extend(of_provider(&provider, own_lab));
@@ -77,7 +75,7 @@ fn of_provider(provider: &Provider, own_lab: &str) -> Vec<Machine> {
         is_this_machine: provider.is_this_node,
         state: match provider.access {
             Access::Offline | Access::Unknown => MachineState::Offline,
-            Access::Suspended => MachineState::Suspended,
+            Access::Suspended | Access::Ended => MachineState::Suspended,
             Access::Open | Access::Draining | Access::Unshared => MachineState::Draining,
         },
         free: Amounts(Resources::default()),

@@ -27,9 +27,12 @@ pub struct Terms {
     access: Access,
     /// The zones that a partner lends to this domain, by name.
     zones: BTreeMap<String, ZoneUse>,
-    /// Whether the partner lends nothing any more, because it or this domain has left their pool.
+    /// Whether the partner lends nothing any more, because it has ended the partnership, or it or this domain has left their pool.
     #[serde(default)]
     has_left: bool,
+    /// Whether the member offers nothing even while it is connected.
+    #[serde(default)]
+    is_laptop: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -54,18 +57,31 @@ fn lost_supernodes(managers: &Managers) -> BTreeSet<NodeId> {
 /// Returns the terms of the partners and of the other members.
 pub fn terms(managers: &Managers, now: Time) -> Vec<Terms> {
     let federation = &managers.federation;
-    let plain =
-        |provider_id, name, access| Terms { provider_id, name, access, zones: BTreeMap::new(), has_left: false };
+    let plain = |provider_id, name, access| Terms {
+        provider_id,
+        name,
+        access,
+        zones: BTreeMap::new(),
+        has_left: false,
+        is_laptop: false,
+    };
     let mut partners = BTreeMap::new();
     for (key, name) in crate::providers::partner_names(managers, now) {
         partners.insert(key, plain(ProviderId::Domain(key), name, Access::Open));
     }
-    partners.extend(federation.partners(now).map(|view| (view.domain.key, partner(managers, view))));
+    let former = federation.domain_names(now).former;
+    for view in federation.partners(now) {
+        let has_left_pool = former.contains(&view.name);
+        partners.insert(view.domain.key, partner(managers, view, has_left_pool));
+    }
 
     let mut all: Vec<_> = partners.into_values().collect();
+    let laptops = crate::servers::laptops(managers);
     for member in federation.members().filter(|member| !member.revoked && member.role != Role::Catalogue) {
         let access = if member.connected { Access::Open } else { Access::Offline };
-        all.push(plain(ProviderId::Member(member.node), member.name.unwrap_or_else(|| member.node.short()), access));
+        let name = member.name.unwrap_or_else(|| member.node.short());
+        let is_laptop = laptops.contains(&member.node);
+        all.push(Terms { is_laptop, ..plain(ProviderId::Member(member.node), name, access) });
     }
     all
 }
@@ -80,13 +96,17 @@ pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTre
         let is_connected = known.get(&terms.provider_id).is_some_and(|own_terms| own_terms.access == Access::Open);
         if !is_this_node && !is_connected {
             known.insert(terms.provider_id, terms.clone());
+        } else if let Some(own_terms) = known.get_mut(&terms.provider_id) {
+            own_terms.is_laptop = terms.is_laptop;
         }
     }
 
     let mut all = BTreeMap::new();
-    for Terms { provider_id, name, access, zones, .. } in known.values() {
+    for Terms { provider_id, name, access, zones, is_laptop, .. } in known.values() {
         let limits = zones.values().map(|zone| zone.limit).collect();
-        all.insert(*provider_id, Provider { name: name.clone(), access: *access, limits, ..Provider::default() });
+        let provider =
+            Provider { name: name.clone(), access: *access, is_laptop: *is_laptop, limits, ..Provider::default() };
+        all.insert(*provider_id, provider);
     }
     let mut down = lost_supernodes(managers);
     down.extend(discovery.endpoints().filter(|endpoint| !endpoint.up).map(|endpoint| endpoint.node));
@@ -105,9 +125,10 @@ pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTre
             name: if is_own { owner.short() } else { domain.name.clone() },
             ..Provider::default()
         });
-        // A member keeps the offers of a partner for a while after its supernode has lost that partner.
+        // A member keeps the offers of a partner for a while after its supernode has lost that partner or its loan.
         let has_left = known.get(&provider_id).is_some_and(|terms| terms.has_left);
-        let is_gone = !is_own && (entry.access == Access::Offline || has_left);
+        let is_of_ended_loan = entry.access == Access::Ended && zone.is_none();
+        let is_gone = !is_own && (entry.access == Access::Offline || has_left || is_of_ended_loan);
         if entry.access != Access::Suspended && !is_gone {
             entry.offers.push(Offer {
                 flavour: view.flavour.clone(),
@@ -119,6 +140,7 @@ pub(crate) fn others(managers: &Managers, now: Time, reported: &[Terms]) -> BTre
     }
     for (provider_id, provider) in &mut all {
         provider.is_of_domain = matches!(provider_id, ProviderId::Member(_));
+        provider.is_laptop &= provider.offers.is_empty();
     }
     all
 }
@@ -136,30 +158,36 @@ pub(crate) fn this_node(managers: &Managers) -> Option<Provider> {
         name: "this node".to_owned(),
         is_this_node: true,
         is_of_domain: true,
+        is_laptop: false,
         access,
         limits: Vec::new(),
         offers,
     })
 }
 
-fn partner(managers: &Managers, view: PartnerView) -> Terms {
+fn partner(managers: &Managers, view: PartnerView, has_left_pool: bool) -> Terms {
     let zones = zones(managers, &view);
-    let has_left = managers.federation.is_former_provider(&view.domain.key);
-    let access = if managers.federation.own_domain().role() != Role::Supernode {
+    let relationship = managers.federation.interconnect().relationship(&view.domain.key);
+    let has_left = has_left_pool || relationship.is_some_and(|relationship| relationship.has_left());
+    let has_ended_loan = zones.is_empty() && relationship.is_some_and(|relationship| relationship.has_ended_loan());
+    let access = if has_left {
+        Access::Ended
+    } else if managers.federation.own_domain().role() != Role::Supernode {
         // Only supernodes talk to partners.
         Access::Unknown
     } else if view.ban_reason.is_some() || view.grants_access == Some(false) {
         Access::Suspended
-    } else if has_left {
-        Access::Unshared
     } else if view.supernodes.iter().all(|(_, is_connected)| !is_connected) {
         Access::Offline
+    } else if has_ended_loan {
+        Access::Ended
     } else if zones.is_empty() {
         Access::Unshared
     } else {
         Access::Open
     };
-    Terms { provider_id: ProviderId::Domain(view.domain.key), name: view.name, access, zones, has_left }
+    let provider_id = ProviderId::Domain(view.domain.key);
+    Terms { provider_id, name: view.name, access, zones, has_left, is_laptop: false }
 }
 
 /// Returns the zones that a partner has granted to this domain.

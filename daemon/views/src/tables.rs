@@ -38,7 +38,7 @@ pub struct Host {
     pub starts: u32,
     /// Number of requests refused because of overload.
     pub refused_requests: u64,
-    /// The warnings that don't come from the agent: damaged files and failed backups.
+    /// The warnings that don't come from the agent: damaged files, failed backups and a full library.
     pub warnings: Vec<Warning>,
     pub cluster: Option<schema::ClusterStatus>,
     pub other_versions: OtherVersions,
@@ -87,6 +87,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         partners: managers.federation.partners(now).count(),
         federations: federations::states(managers, now),
         pools: crate::pools::table(managers, now),
+        lab: None,
         unfinished_jobs: jobs.len(),
         jobs: jobs.into_iter().take(LISTED_JOBS).filter_map(job).collect(),
         catalogued: managers.discovery.catalogued(),
@@ -342,6 +343,7 @@ pub fn reservations(managers: &Managers, now: Time) -> Render<Vec<schema::Reserv
         partition: Amounts(view.partition),
         buyer: view.buyer,
         seller: view.seller,
+        request: Some(view.request),
         purchase_within_s: view.purchase_within.as_secs(),
         purchase_by: Some(now + view.purchase_within),
         state: view.state.into(),
@@ -353,6 +355,7 @@ pub fn contracts(managers: &Managers, _now: Time) -> Render<Vec<schema::Contract
     rows(managers.contract.contracts(), |view| schema::Contract {
         id: view.id,
         digest: view.digest,
+        request: Some(view.request),
         buyer: view.buyer,
         seller: view.seller,
         flavour: view.flavour,
@@ -476,6 +479,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         name: view.name.clone(),
         user: view.user,
         lab: None,
+        lost: false,
         phase: view.phase.into(),
         reason: view.reason.clone(),
         state: view.standing.condition.into(),
@@ -545,6 +549,7 @@ fn step(step: &StepView) -> schema::Step {
         at_ms: step.at_ms,
         workload: step.workload.clone(),
         what: step.action.sentence().into(),
+        details: step.details.iter().cloned().collect(),
     }
 }
 

@@ -11,7 +11,7 @@ use orchestrator::{
 use rear_proto::{Code, membership::Role, partner::PartnerState};
 
 /// Time after which a lost connection and an intent without capacity are problems.
-const PATIENCE: Span = Span::secs(60);
+pub(crate) const PATIENCE: Span = Span::secs(60);
 /// Time after which a silent provider is a problem: by then, most machines have restarted.
 const SILENCE: Span = Span::secs(600);
 /// Time after which a job whose results nobody has fetched has probably been forgotten.
@@ -66,8 +66,10 @@ pub(crate) fn warnings_besides(
         .chain(full_volume(managers))
         .chain(unfetched_mounts(managers))
         .chain(crate::ports::warning(managers));
+    let lost_servers = crate::servers::lost(managers, now).into_iter().filter(|server| !is_incompatible(&server.node));
     let warnings = warnings
         .chain(supernode(managers, now, is_incompatible))
+        .chain(crate::servers::warning(lost_servers))
         .chain(partners(managers, now, is_incompatible))
         .chain(crate::lost_access::warnings(managers, now))
         .chain(crate::gpus::warnings(managers));

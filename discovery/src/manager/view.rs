@@ -8,6 +8,7 @@ use rear_proto::{Flavour, Selector, operator::Nodes};
 use super::Manager;
 use crate::{
     index::{OfferScope, Reception},
+    offers::MemberRecord,
     pulls::Pulls,
     searches::partners_without_match,
     view::{CandidateView, EndpointView, PartnerQueryCounts},
@@ -55,6 +56,16 @@ impl Manager {
             candidates: self.offers.index().count_of(node),
             disbelieved: endpoint.rejected_offers,
         })
+    }
+
+    /// Returns what this node remembers about a member. Only a supernode does, once the member has sent it a feed.
+    pub fn member(&self, node: &NodeId) -> Option<MemberRecord> {
+        self.offers.members.get(node)
+    }
+
+    /// Returns when this node started.
+    pub const fn started(&self) -> Time {
+        self.offers.members.started
     }
 
     /// Returns the pull subscriptions.

@@ -118,6 +118,7 @@ impl Offers {
         let received = self.inbox.forget(node);
         self.drop_received(cx, node, received);
         self.drop_provider(cx, node);
+        self.members.forget(cx, node);
     }
 
     /// Applies a feed's message if it is the one that is expected next.
@@ -145,11 +146,22 @@ impl Offers {
                     MessageKind::Withdraw => self.withdraw(cx, from, role, &withdrawn),
                 }
                 self.inbox.taken(&from);
+                self.remember_member(cx, from, role, kind);
             }
             MessageOrder::Repeated => {}
             MessageOrder::Gap => subscriptions.gap(cx.now, &from, self.config.feed_every),
         }
         self.inbox.next(&from, feed)
+    }
+
+    /// At a supernode, records whether the sender of a message offers anything, if it is a member.
+    fn remember_member(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, kind: MessageKind) {
+        let is_member = matches!(role, SenderRole::Owner(OfferSource::Neighbour | OfferSource::Supernode));
+        let has_offers = self.index.count_of(&from) > 0;
+        let ends_snapshot = matches!(kind, MessageKind::Advertise { more: false });
+        if is_member && self.visibility.is_supernode() && (has_offers || ends_snapshot) {
+            self.members.note_feed(cx, from, has_offers);
+        }
     }
 
     /// Stores the acceptable offers in a message, and records the others as rejected.

@@ -38,6 +38,9 @@ pub(crate) struct CompleteResponse {
 
 impl Offers {
     pub(crate) fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
+        if let Ok(member) = key.try_into() {
+            return self.members.restore(NodeId(member), value);
+        }
         let (flavour, reception) = record::read(key, value)?;
         self.stored.restored((flavour.provider.node, flavour.id), flavour.epoch, reception.expires);
         self.index.put_candidate(flavour, reception);

@@ -67,6 +67,7 @@ impl Manager {
                 | OperatorCommand::InviteUser(..)
                 | OperatorCommand::InviteTemporary(..)
                 | OperatorCommand::RevokeTemporary(_)
+                | OperatorCommand::RemoveUser(_)
                 | OperatorCommand::Rejoin(_)
         );
         if !is_about_members {
@@ -90,6 +91,10 @@ impl Manager {
             OperatorCommand::RevokeTemporary(user) => {
                 self.revoke_temporary(cx, user)?;
                 Ok(NextStep::Respond(Box::new(CommandResponse::Operated(CommandResult::Done))))
+            }
+            OperatorCommand::RemoveUser(user) => {
+                self.remove_user(cx, user)?;
+                Ok(DONE)
             }
             OperatorCommand::Describe(federator) => {
                 self.zones.describe_self(cx, &mut self.env, view!(self), &own, federator)
@@ -398,7 +403,7 @@ impl Manager {
         Ok(())
     }
 
-    fn limit_user(&mut self, cx: &mut Context<'_>, user: UserName, limit: Resources) -> Result<(), Refusal> {
+    pub(super) fn limit_user(&mut self, cx: &mut Context<'_>, user: UserName, limit: Resources) -> Result<(), Refusal> {
         let has_roster_changed = self.rosters.set_limit(cx, &self.own_domain, user, limit)?;
         if has_roster_changed {
             self.send_news(cx);

@@ -98,7 +98,10 @@ impl OwnDomain {
 
     pub(super) fn forget(&mut self, cx: &mut Context<'_>, peers: &mut Peers, node: &NodeId) {
         self.members.remove(node);
-        self.names.remove(node);
+        let had_name = self.names.remove(node).is_some();
+        if had_name {
+            cx.emit(Effect::Keep(record::member_name(node, None)));
+        }
         peers.release(node);
         cx.emit(Effect::Keep(Row::drop(Table::Members, node.as_bytes())));
     }

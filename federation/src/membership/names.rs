@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 
 use kernel::NodeId;
 use manager_messages::ToContract;
+use rear_proto::membership::Role;
 
 use super::OwnDomain;
-use crate::messages::{Context, Effect};
+use crate::{
+    messages::{Context, Effect},
+    record,
+};
 
 /// Maximum length of a node's name in bytes: the same as for one label of a host name.
 const MAX_NAME: usize = 63;
@@ -44,11 +48,14 @@ impl OwnDomain {
         names
     }
 
-    /// Records a member's name if it is valid, and passes it on to Contract if it is new. The names here are lost when this
-    /// node stops, so usage reports need their own copy.
+    /// Records a member's name if it is valid, and passes it on to Contract if it is new. The names here are lost with their
+    /// members, so usage reports need their own copy. Only a supernode stores them, to name a member that is away at its restart.
     pub(crate) fn learn_name(&mut self, cx: &mut Context<'_>, node: NodeId, name: &str) {
         if is_node_name(name) && self.name(&node) != Some(name) {
             self.names.insert(node, name.to_owned());
+            if self.role == Role::Supernode {
+                cx.emit(Effect::Keep(record::member_name(&node, Some(name))));
+            }
             cx.emit(Effect::Contract(ToContract::Named { node, name: name.to_owned() }));
         }
     }

@@ -16,7 +16,7 @@ use crate::{
     env::Env,
     messages::{Context, Effect},
     peers::Peers,
-    record::{self, DescriptorRecord, MemberRecord, OwnRecord, PeersRecord, RevokedRecord, SecretRecord},
+    record::{self, DescriptorRecord, MemberRecord, NameRecord, OwnRecord, PeersRecord, RevokedRecord, SecretRecord},
     timers::Timer,
 };
 
@@ -63,6 +63,9 @@ impl OwnDomain {
         } else if key == record::PEERS {
             let PeersRecord { peers } = decode(table, value)?;
             self.bootstrap = peers;
+        } else if let Some(node) = key.strip_prefix(record::NAME) {
+            let NameRecord { name } = decode(table, value)?;
+            self.names.insert(NodeId(record::key32(table, node)?), name);
         } else if let Some(node) = key.strip_prefix(record::REVOKED) {
             let RevokedRecord { until } = decode(table, value)?;
             self.restored.revoked.push((NodeId(record::key32(table, node)?), until));

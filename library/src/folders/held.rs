@@ -72,7 +72,7 @@ impl Folders {
         }
     }
 
-    pub(super) fn release(&mut self, cx: &mut Context<'_>, blobs: Vec<Held>) {
+    pub(crate) fn release(&mut self, cx: &mut Context<'_>, blobs: Vec<Held>) {
         for held in blobs {
             let key = key(held.user, held.digest);
             // An upload may have ended since.

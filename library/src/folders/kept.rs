@@ -89,7 +89,7 @@ impl Folders {
     }
 
     /// Stops sparing a folder's files.
-    pub(super) fn drop_files(&mut self, cx: &mut Context<'_>, key: Key) {
+    pub(crate) fn drop_files(&mut self, cx: &mut Context<'_>, key: Key) {
         match self.kept.all.get(&key).cloned() {
             Some(kept) if kept.borrower.is_some() => {
                 self.kept.put(cx, key, Kept { bytes: 0, is_deleted: false, ..kept })

@@ -7,6 +7,7 @@ use daemon_schema::{
     GpuState, GpuVendor, Intent, LoanState, NodeRole, Partnership, PeerRealm, Phase, PortProtocol, ProposalKind, Rate,
     Registration, ReservationState, RunState, VolumeState, ZoneState,
 };
+pub use kernel::readable_size as size;
 use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId};
 use serde_json::Value;
 
@@ -135,15 +136,6 @@ impl<T: Cell> Cell for Vec<T> {
 /// Returns the placeholder for a missing value.
 pub fn none() -> String {
     "-".to_owned()
-}
-
-/// Returns a number of bytes in the largest unit that it reaches, such as `1.5 GiB`.
-pub fn size(bytes: u64) -> String {
-    let units = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1_u64 << 10)];
-    match units.into_iter().find(|(_, unit)| bytes >= *unit) {
-        Some((name, unit)) => format!("{:.1} {name}", bytes as f64 / unit as f64),
-        None => format!("{bytes} B"),
-    }
 }
 
 /// Returns the name for a suggested command. It includes the user, since the node's owner may have an intent of the same name.

@@ -108,6 +108,10 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
             "volumes aren't backed up, so none were restored. Any volumes already on this machine are kept; `tombolo \
              status` lists those that the restored node doesn't recognise",
         )?;
+        terminal::print_line(
+            "jobs that were submitted after the backup are lost. Members see theirs in `tombolo job list`, and have to \
+             submit them again",
+        )?;
         if !copied.tokens.is_empty() {
             terminal::print_line(&format!(
                 "tokens  {}\nthese tokens are valid, even if you have revoked them since the backup was made. Start the \

@@ -1,5 +1,6 @@
 //! Commands that discover, reserve and offer flavours manually.
 
+pub(super) mod requests;
 pub(super) mod usage;
 
 use std::{
@@ -20,7 +21,7 @@ use serde_json::Value;
 use system::{home, text};
 
 use crate::{
-    cells::Cell,
+    cells::{Cell, count},
     cli::{
         Global, TableArgs,
         arguments::{amounts, complete},
@@ -127,6 +128,12 @@ pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Res
     }
     client.learn_names().await;
     let found: Discovered = read(&response)?;
+    if global.is_verbose() {
+        let selector = if body.selector.is_empty() { "none".to_owned() } else { body.selector.cell() };
+        terminal::print_line(&format!("selector: {selector}"))?;
+        let offers = count(found.candidates.len(), "matching offer");
+        terminal::print_line(&format!("asked {} (LIST_FLAVOURS): {offers}", count(found.asked as usize, "node")))?;
+    }
     if found.candidates.is_empty() {
         let asked = if found.asked == 1 { "1 node was".to_owned() } else { format!("{} nodes were", found.asked) };
         terminal::print_line(&format!("no flavour matches; {asked} asked"))?;
@@ -160,13 +167,15 @@ pub(crate) async fn reserve(global: &Global, args: ReserveArgs) -> anyhow::Resul
     let resources = AmountsBody { cpu, memory, pods, storage, gpu };
     let body = ReserveBody { flavour, provider, resources, hold, term, activate_within };
     let response = global.client()?.post(routes::reserve(), &body).await?;
-    print_fields(global, &response)
+    print_fields(global, &response)?;
+    requests::print_order(global, &response).await
 }
 
 /// Purchases a reserved flavour.
 pub(crate) async fn purchase(global: &Global, reservation: &str) -> anyhow::Result<()> {
     let response = global.client()?.post_empty(routes::purchase(reservation)).await?;
-    print_fields(global, &response)
+    print_fields(global, &response)?;
+    requests::print_order(global, &response).await
 }
 
 /// Renews a contract.

@@ -2,6 +2,7 @@
 
 pub(super) mod autostart;
 pub(super) mod background;
+mod failed_start;
 pub(super) mod in_pod;
 pub(super) mod local_daemon;
 pub(super) mod presence;

@@ -5,6 +5,7 @@ pub(super) mod delete;
 
 pub(super) mod exec;
 pub(super) mod explain;
+mod filter;
 pub(super) mod intents;
 pub(super) mod job;
 pub(super) mod lifecycle;

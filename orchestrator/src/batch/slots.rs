@@ -26,7 +26,7 @@ use crate::{
 const MAX_SEARCHES: usize = 8;
 
 /// A job fails when this many slots in a row could not start, and no other slot runs.
-const MAX_UNSTARTED: u32 = 3;
+pub(super) const MAX_UNSTARTED: u32 = 3;
 
 impl Batch {
     /// Gives tasks to the slots that have a place, and closes other slots or, if it `may_open` any, opens them.

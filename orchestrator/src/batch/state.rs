@@ -21,7 +21,7 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Status},
 };
 
-use super::{deliveries::Deliveries, evidence::Providers, growth::Growth, spending::Spending};
+use super::{deliveries::Deliveries, evidence::Providers, failures, growth::Growth, spending::Spending};
 use crate::{
     batch::tasks::TaskTable,
     context::{Context, TimerKind},
@@ -93,8 +93,12 @@ pub(crate) struct Batch {
     pub(crate) awaited_by: Option<String>,
     /// When and how the job has ended.
     pub(super) end: Option<(Time, Status)>,
+    /// Whether the job has ended during the present event.
+    pub(super) has_new_end: bool,
     /// When the user fetched all results of the ended job. Stored in the intent's row.
     pub(crate) fetched: Option<Time>,
+    /// The bytes of its results and checkpoints on this node's disk, as last measured.
+    pub(crate) results_size: u64,
     /// The number of slots in a row that could not start.
     pub(super) unstarted: u32,
     /// Until this time, no tasks are given out while a worker may have results that this node doesn't know of.
@@ -139,7 +143,9 @@ impl Batch {
             earlier: None,
             awaited_by: None,
             end: None,
+            has_new_end: false,
             fetched: None,
+            results_size: 0,
             unstarted: 0,
             waits_for_reports: Time::default(),
             uses_allocations: false,
@@ -221,11 +227,15 @@ impl Batch {
         None
     }
 
-    /// Returns the status of a job that fails because of its tasks, with the first failed task as an example.
+    /// Returns the status of a job that fails because of its tasks, with a summary of their failures.
     fn failure_status(&self, why: String) -> Status {
-        let reason = match self.table.failures().next() {
-            Some((_, cause)) if self.table.count() == 1 => Reason::new(cause, describe(cause)),
-            Some((task, cause)) => Reason::new(Cause::Exited(1), format!("{why} (task {task}: {})", describe(cause))),
+        if self.table.count() == 1
+            && let Some((_, cause)) = self.table.failures().next()
+        {
+            return Status::Failed { reason: Reason::new(cause, describe(cause)) };
+        }
+        let reason = match failures::summary(self.table.failed_tasks()) {
+            Some(summary) => Reason::new(Cause::Exited(1), format!("{why} ({summary})")),
             None => Reason::new(Cause::Exited(1), why),
         };
         Status::Failed { reason }
@@ -398,6 +408,8 @@ impl Batch {
         if status == Status::Succeeded {
             self.release_earlier_results(cx, set);
         }
+        // A success that turns into a failure is no new end. After a restore, that may happen to many old jobs at once.
+        self.has_new_end |= self.end.is_none();
         self.end = Some((at, status));
         self.stopping = None;
         self.earlier = None;
@@ -470,10 +482,14 @@ impl Batch {
         self.table.ended().collect()
     }
 
+    /// Returns the failed tasks that won't run again with more memory.
+    fn final_failures(&self) -> impl Iterator<Item = FailedTask> {
+        self.table.failed_tasks().filter(|failed| !self.may_outgrow(failed.cause))
+    }
+
     /// Returns the counts of the job.
     pub(crate) fn counts(&self, set: &ReplicaSet) -> TasksView {
         let running: Vec<_> = set.replicas.iter().filter_map(Replica::running_task).collect();
-        let failures = self.table.failures().filter(|(_, cause)| !self.may_outgrow(*cause)).take(LISTED_FAILURES);
         let growing = self.table.failures().filter(|(_, cause)| self.may_outgrow(*cause)).count();
         let workload = set.intent().job().map(|(component, _)| &component.workload);
 
@@ -498,11 +514,11 @@ impl Batch {
             interruptions: self.interruptions,
             remaining,
             running,
-            failures: failures
-                .map(|(task, cause)| FailedTask { task, cause, is_result_lost: self.table.is_result_lost(task) })
-                .collect(),
+            failures: self.final_failures().take(LISTED_FAILURES).collect(),
+            failure_summary: failures::summary(self.final_failures()),
             has_ended: self.end.is_some() || set.is_deleting(),
             is_stopped: self.has_ended_by_stop(set),
+            results_size: self.results_size,
             is_unfetched: self.unfetched_since(set).is_some(),
             has_uncollected_results: self.has_uncollected_results(set),
             out: self.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),

@@ -66,7 +66,7 @@ impl Batch {
     }
 
     /// Begins to stop a running job.
-    pub(super) fn begin_stop(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, reason: Reason) {
+    pub(crate) fn begin_stop(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, reason: Reason) {
         if self.end.is_some() || self.stopping.is_some() {
             return;
         }

@@ -12,6 +12,8 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::view::FailedTask;
+
 /// Tasks in one row.
 const BLOCK: u32 = 1024;
 /// A task fails once this many slots were lost while they ran it, since the task may be the cause.
@@ -119,6 +121,11 @@ impl TaskTable {
     pub(crate) fn failures(&self) -> impl Iterator<Item = (u32, Cause)> {
         let troubles = self.blocks.values().flat_map(|block| &block.troubles);
         troubles.filter_map(|(task, trouble)| trouble.cause.map(|cause| (*task, cause)))
+    }
+
+    /// Returns the same tasks, as a view shows them.
+    pub(crate) fn failed_tasks(&self) -> impl Iterator<Item = FailedTask> {
+        self.failures().map(|(task, cause)| FailedTask { task, cause, is_result_lost: self.is_result_lost(task) })
     }
 
     /// Returns the tasks that have ended. A failed task comes with the number of its last attempt, or with 0 if its

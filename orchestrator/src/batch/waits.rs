@@ -11,7 +11,7 @@
 //!
 //! A wait is measured by counting checks rather than by the clock, so it doesn't grow while this node sleeps.
 
-use kernel::Span;
+use kernel::{NodeId, Span};
 use rear_proto::workload::{Cause, Reason, Status};
 
 use super::{slot::Wait, state::Batch};
@@ -36,13 +36,17 @@ const LONG_TIMEOUT: Span = Span::secs(86_400);
 const COLLECTING: &str = "fetching the remaining results and checkpoints from a provider";
 
 impl Wait {
-    pub(crate) const fn sentence(self) -> &'static str {
+    /// `me` is this node. The sentence names it, because a lab's members read it on their own machines.
+    fn sentence(self, me: NodeId) -> String {
         match self {
-            Self::Start => "waiting for a provider to download and start the job",
-            Self::Exit | Self::Results => "waiting for the output and files of the interrupted tasks",
-            Self::Worker => "the job's container at a provider can't be reached",
-            Self::Transfer => "a transfer of files, results or checkpoints has stalled",
-            Self::Space => "results can't be downloaded because this node's disk is nearly full: free some space",
+            Self::Start => "waiting for a provider to download and start the job".to_owned(),
+            Self::Exit | Self::Results => "waiting for the output and files of the interrupted tasks".to_owned(),
+            Self::Worker => "the job's container at a provider can't be reached".to_owned(),
+            Self::Transfer => "a transfer of files, results or checkpoints has stalled".to_owned(),
+            Self::Space => format!(
+                "results can't be downloaded to node {} because its disk is nearly full: free some space there",
+                me.short()
+            ),
         }
     }
 }
@@ -107,13 +111,13 @@ impl Batch {
         }
 
         let sentence = match most_important {
-            Some(wait) => Some(wait.sentence()),
-            None if has_only_collectors(set) || self.deliveries.are_awaited() => Some(COLLECTING),
+            Some(wait) => Some(wait.sentence(cx.me)),
+            None if has_only_collectors(set) || self.deliveries.are_awaited() => Some(COLLECTING.to_owned()),
             None => None,
         };
         let sentence = sentence.map(|sentence| match &self.stopping {
             Some(reason) => format!("stopping ({reason}): {sentence}"),
-            None => sentence.to_owned(),
+            None => sentence,
         });
         if self.wait != sentence {
             self.wait = sentence;
@@ -140,7 +144,8 @@ impl Batch {
                 // Only stop if the provider keeps the slot's data. Otherwise, the stop would delete the results.
                 Some(Wait::Space) if waited >= LONG_TIMEOUT && set[index].needed_data().is_some() => {
                     let why = format!(
-                        "this node's disk was too full for the job's results, and still had no room after {waited}"
+                        "the disk of node {} was too full for the job's results, and still had no room after {waited}",
+                        cx.me.short()
                     );
                     self.begin_stop(cx, set, why.into());
                 }
@@ -167,7 +172,7 @@ impl Batch {
             return;
         }
 
-        let why = format!("{}; gave up after {}", wait.sentence(), slot.waited);
+        let why = format!("{}; gave up after {}", wait.sentence(cx.me), slot.waited);
         if !slot.has_reported {
             return self.slot_unstarted(cx, set, placer, index, &Reason::new(Cause::NotStarted, why));
         }

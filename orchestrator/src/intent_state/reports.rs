@@ -22,6 +22,7 @@ impl IntentState {
                 self.endpoints.address_opened(cx, &mut self.set, &workload, &port, opened)
             }
             ExecutorReport::LearnImages(intent) => learn_images(cx, &mut self.set, &intent),
+            ExecutorReport::Announced(ended) => self.job_ends.confirm(cx, ended),
             ExecutorReport::LoseResults(tasks) => {
                 let (batch, set, placer) = self.job_parts()?;
                 batch.lose_results(cx, set, placer, &tasks);

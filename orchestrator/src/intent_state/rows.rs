@@ -30,6 +30,7 @@ impl IntentState {
         state.endpoints.restore_addresses(&progress.addresses);
         state.volume_move.clone_from(&progress.volume_move);
         state.move_failure.clone_from(&progress.move_failure);
+        state.job_ends.clone_from(&progress.job_ends);
         state.schedules.restore(&progress);
         state.placer.restore_accounts(&progress.accounts);
         state.placer.queue.restore_closure(progress.closed_for);
@@ -56,6 +57,7 @@ impl IntentState {
             move_failure: self.move_failure.clone(),
             spending: self.batch.as_ref().map(|batch| batch.spending.clone()).unwrap_or_default(),
             fetched: self.batch.as_ref().and_then(|batch| batch.fetched),
+            job_ends: self.job_ends.clone(),
             ..self.set.progress()
         };
         IntentRow(IntentRecord { intent: self.set.intent().clone(), progress })

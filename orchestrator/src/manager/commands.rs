@@ -46,6 +46,7 @@ impl Manager {
             return Err(Refusal::new(Code::Closed, text));
         }
         self.check_submission_limit(&intent)?;
+        self.check_shares(&intent)?;
         self.check_earlier_jobs(&intent)?;
         if contract.is_some() {
             check_fits_manual_contract(&intent)?;
@@ -109,20 +110,14 @@ impl Manager {
     }
 
     /// Removes the oldest ended intent to make space for a new intent. Returns `false` if none can be removed.
-    ///
-    /// Intents that have data at providers stay, since they are the only record of where that data is. So do jobs whose
-    /// results have yet to be fetched, or to be passed to a later job.
     fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
-        let ended = self.intents.iter().filter(|(_, state)| {
-            let has_needed_results = state.unfetched_since().is_some() || state.awaited_by().is_some();
-            state.set.has_ended() && !state.set.custody.has_data_elsewhere() && !has_needed_results
-        });
+        let ended = self.intents.iter().filter(|(_, state)| state.is_dispensable());
         let Some((_, id)) = ended.map(|(id, state)| (state.set.timeline.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
         cx.emit(Effect::Changed { intent: id });
 
         let Self { config, me, requests, timers, revisions, line, .. } = self;
-        revisions.forget(&id);
+        revisions.forget(id, state.intent().user);
         state.drop_rows(&mut Context {
             now: cx.now,
             me: *me,
@@ -240,6 +235,9 @@ impl Manager {
     }
 
     fn retry(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, repair: Repair) -> Result<(), Refusal> {
+        if let Some(state) = self.known_intent(&id) {
+            self.check_results_share(state.intent().user)?;
+        }
         // New files need the results of the earlier jobs again.
         if let Some(state) = self.known_intent(&id)
             && (repair.input.is_some()

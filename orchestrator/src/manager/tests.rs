@@ -154,8 +154,12 @@ impl Harness {
 
     /// Simulates a crash and a restart from the rows.
     pub(super) fn restart(&mut self) -> Vec<Effect> {
+        self.restart_with(Config::default())
+    }
+
+    pub(super) fn restart_with(&mut self, config: Config) -> Vec<Effect> {
         self.copies.clear();
-        self.manager = Manager::new(Config::default(), ME);
+        self.manager = Manager::new(config, ME);
         for (key, value) in &self.rows {
             // The key of a row is the id of its intent, and a number with a length for each table.
             let table = match key.len() - ID.0.len() {

@@ -12,13 +12,14 @@ use serde::{Deserialize, Serialize};
 use crate::{
     batch::spending::Spending,
     intent::{Intent, Kind},
+    job_ends::JobEnds,
     replica::{
         data::volume_move::VolumeMove,
         inventory::Inventory,
         set::{Stopped, TargetState},
         state::{Failures, ReplicaData},
     },
-    story::RecordedStep,
+    story::{Details, RecordedStep},
     view::Times,
 };
 
@@ -70,9 +71,14 @@ pub(crate) struct Progress {
     /// When the user fetched all results of the intent's job.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fetched: Option<Time>,
+    #[serde(skip_serializing_if = "JobEnds::is_empty")]
+    pub(crate) job_ends: JobEnds,
     /// Stored in binary form, after the JSON.
     #[serde(skip)]
     pub(crate) steps: Vec<StoredStep>,
+    /// What some of the steps have carried, each with the index of its step.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) step_details: Vec<(usize, Details)>,
     /// Whether the row is older than version 14.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lacks_data_details: bool,
@@ -174,7 +180,7 @@ pub(crate) enum StoredNode {
 
 impl From<RecordedStep> for StoredStep {
     fn from(step: RecordedStep) -> Self {
-        let RecordedStep { replica, attempt, is_remote, action, node, at } = step;
+        let RecordedStep { replica, attempt, is_remote, action, node, at, details: _ } = step;
         let node = match node {
             StepNode::Node(node) => StoredNode::Node(node),
             StepNode::Behind(letter) => StoredNode::Behind(letter),
@@ -190,6 +196,6 @@ impl From<StoredStep> for RecordedStep {
             StoredNode::Node(node) => StepNode::Node(node),
             StoredNode::Behind(letter) => StepNode::Behind(letter),
         };
-        Self { replica, attempt: round, is_remote: beyond, action, node, at }
+        Self { replica, attempt: round, is_remote: beyond, action, node, at, details: Vec::new() }
     }
 }

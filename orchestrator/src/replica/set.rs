@@ -196,8 +196,10 @@ impl ReplicaSet {
         if is_own_step && step.action == Action::WorkloadDeployed {
             cx.is_dirty = true;
         }
-        self.steps
-            .add_step(&cx.me, RecordedStep { replica, attempt, is_remote, action: step.action, node: step.node, at });
+        self.steps.add_step(
+            &cx.me,
+            RecordedStep { replica, attempt, is_remote, action: step.action, node: step.node, at, details: Vec::new() },
+        );
 
         // Only the steps of this node's own managers show how far REAR has come.
         if is_own_step

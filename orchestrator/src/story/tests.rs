@@ -4,12 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use rear_proto::StepManager;
+use rear_proto::{StepManager, Trace};
 
 use super::{
     table::{Role, table},
     *,
 };
+use crate::record::fields::StoredStep;
 
 const ME: NodeId = NodeId([1; 32]);
 const PROVIDER: NodeId = NodeId([2; 32]);
@@ -119,7 +120,7 @@ fn views<'a>(recorded: impl IntoIterator<Item = &'a (u8, Action, StepNode)>, is_
     let mut steps = Steps::default();
     for (_, action, node) in recorded {
         let node = node.clone();
-        steps.add_step(&ME, RecordedStep { replica: 0, attempt: 0, is_remote, action: *action, node, at: Span::ZERO });
+        steps.add_step(&ME, RecordedStep { is_remote, ..step_at(*action, node, 0) });
     }
     (steps.story(&ME), steps.views(&ME, |_| None))
 }
@@ -387,7 +388,7 @@ fn each_reply_of_the_longest_story_carries_all_of_its_steps() {
 }
 
 fn step_at(action: Action, node: StepNode, at: u64) -> RecordedStep {
-    RecordedStep { replica: 0, attempt: 0, is_remote: true, action, node, at: Span(at) }
+    RecordedStep { replica: 0, attempt: 0, is_remote: true, action, node, at: Span(at), details: Vec::new() }
 }
 
 fn in_order(recorded: impl IntoIterator<Item = RecordedStep>) -> Vec<(Action, u64)> {
@@ -466,4 +467,28 @@ fn recorded_steps_are_bounded() {
     assert!(views.iter().all(|step| step.node.len() <= MAX_LETTER && !step.node.contains('\u{1b}')));
     steps.remove_before(0, 1);
     assert!(steps.recorded_steps().is_empty());
+}
+
+#[test]
+fn details_stay_with_their_own_step_and_survive_a_restart() {
+    let details = |action, name: &str, value: &str| StepDetails::new(Trace::Own(1), action, &[(name, &value)]).unwrap();
+    let mut steps = Steps::default();
+    steps.add_step(&ME, step_at(Action::CandidatesLookedUp, StepNode::Node(ME), 1));
+    steps.add_details(&ME, 0, 0, details(Action::CandidatesLookedUp, "selector", "cpu>=1"));
+    steps.add_step(&ME, step_at(Action::ListSent, StepNode::Node(ME), 2));
+    for (at, request) in [(3, "refused"), (5, "granted")] {
+        steps.add_step(&ME, step_at(Action::ReserveSent, StepNode::Node(ME), at));
+        steps.add_step(&ME, step_at(Action::ReserveSent, StepNode::Node(SUPERNODE), at + 1));
+        steps.add_details(&ME, 0, 1, details(Action::ReserveSent, "request", "of another attempt"));
+        steps.add_details(&ME, 0, 0, details(Action::ReserveSent, "request", request));
+        steps.add_details(&ME, 0, 0, details(Action::ReserveSent, "request", "too late"));
+    }
+
+    let views = steps.views(&ME, |_| None);
+    let values: Vec<_> = views.iter().map(|step| step.details.first().map(|(_, value)| value.as_str())).collect();
+    assert_eq!(values, [Some("cpu>=1"), Some("cpu>=1"), Some("refused"), None, Some("granted"), None]);
+
+    let stored = steps.recorded_steps().iter().cloned().map(StoredStep::from);
+    let restored = Steps::restored(stored.map(Into::into).collect(), steps.stored_details());
+    assert_eq!(restored.views(&ME, |_| None), views);
 }

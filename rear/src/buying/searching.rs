@@ -4,9 +4,16 @@
 //! candidate is left, it starts a *discovery*, in which other nodes are asked for offers, and then reads the index
 //! again. If that doesn't help either, the search asks full providers to make room (`standing_by.rs`), or fails.
 
+use std::fmt::Display;
+
 use kernel::{Key, RequestId, Span, Time};
 use manager_messages::{OrderPlan, ToContract, ToDiscovery, ToOrchestrator, allocations::Lifetime};
-use rear_proto::{Refusal, Trace, local::Candidate, price::Rate, story::Action};
+use rear_proto::{
+    Refusal, Trace,
+    local::Candidate,
+    price::Rate,
+    story::{Action, StepDetails},
+};
 
 use super::{
     Buyer,
@@ -45,6 +52,7 @@ impl Buyer {
 
         self.waitlists.resume(cx, capacity, origin, &mut search);
         request.report_once(cx, Action::CandidatesLookedUp);
+        report_detail(cx, trace, Action::CandidatesLookedUp, "selector", &search.selector);
         cx.emit(self.sellers.find(id, search.query(), 0));
         request.search = Some(search);
         self.requests.insert(id, request);
@@ -67,9 +75,13 @@ impl Buyer {
         }
         self.sellers.note_offers(capacity.offers(), &candidates);
 
-        let Some(Request { stage: Stage::Finding, search: Some(search), origin, .. }) = self.requests.get(&id) else {
+        let Some(Request { stage: Stage::Finding, search: Some(search), origin, trace, .. }) = self.requests.get(&id)
+        else {
             return;
         };
+        if search.rounds > 0 {
+            report_detail(cx, *trace, Action::DiscoveryOver, "offers", &candidates.len());
+        }
         if let Some(task_time) = search.options.task_time {
             candidates.retain(|candidate| {
                 Lifetime::read(&candidate.flavour.properties).is_none_or(|lifetime| lifetime.left(cx.now) >= task_time)
@@ -181,6 +193,7 @@ impl Buyer {
         search.current = Some(attempt.clone());
         let offers = search.tried.len().max(1) + search.queue.len() + search.postponed.len();
         request.choice = Some(Choice { offers });
+        let has_discovered = search.rounds > 0;
 
         let origin = request.origin.unwrap_or(Key([0; 16]));
         let key = self.orders.new_key(origin);
@@ -222,6 +235,9 @@ impl Buyer {
         request.stage = Stage::Reserving(key);
         self.orders.insert(key, id);
         request.report_once(cx, Action::CandidateFound);
+        if !has_discovered {
+            report_detail(cx, request.trace, Action::CandidateFound, "offers", &offers);
+        }
         request.report_once(cx, Action::ReservationStarted);
         cx.emit(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: request.trace }));
     }
@@ -308,5 +324,12 @@ impl Buyer {
         if let Some(request) = self.requests.get(&id) {
             self.sellers.avoid(capacity, now, request);
         }
+    }
+}
+
+/// Adds a value to a step that has been reported.
+fn report_detail(cx: &mut Context<'_>, trace: Trace, action: Action, name: &str, value: &dyn Display) {
+    if let Some(details) = StepDetails::new(trace, action, &[(name, value)]) {
+        cx.emit(Effect::StepDetails(details));
     }
 }

@@ -34,7 +34,8 @@ impl World {
         }
     }
 
-    pub(super) fn back_up(&mut self, node: NodeNo) {
+    /// Copies a node's rows, from which the fault `LostDisk` then restores it.
+    pub fn back_up(&mut self, node: NodeNo) {
         self.note(|world| format!("{} is backed up", world.name(node)));
         let disk = &mut self.node_mut(node).disk;
         disk.backup = Some(disk.rows.clone());

@@ -112,6 +112,7 @@ async fn auditor_finds_falsified_tables() {
     plan.arrivals.retain(|arrival| arrival.at < Span::secs(3));
     plan.length = Span::secs(4);
     let contract = |bytes: &str| Contract {
+        request: None,
         id: ContractId([1; 16]),
         digest: Digest::of(bytes.as_bytes()),
         buyer: NodeId([1; 32]),

@@ -60,7 +60,7 @@ pub const API_TOKEN: &str = "api.token";
 pub const REPAIRS: &str = "repairs.json";
 /// The name of the mark that a restore from a backup leaves.
 pub const RESTORED: &str = "restored.json";
-/// The name of a member's copy of the list of its jobs at the lab's node.
+/// The name of the file in which earlier versions kept a member's copy of its jobs at the lab's node.
 pub const LAB_JOBS: &str = "lab-jobs.json";
 
 /// All entries; a folder comes before the entries in it.
@@ -101,7 +101,7 @@ pub const ENTRIES: &[Entry] = {
         entry("autostart.chosen", Unread, Transient),
         entry(REPAIRS, Own, Transient),
         entry(RESTORED, File, Transient),
-        entry(LAB_JOBS, File, Transient),
+        entry(LAB_JOBS, File, Imported("the list of jobs at the lab's node is empty until that node is reached")),
         entry("api.address", File, Transient),
         entry("api.port", File, Felt("the local API's port may change")),
         entry("listened", File, Felt("the node may listen on other ports")),

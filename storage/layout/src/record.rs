@@ -124,6 +124,7 @@ pub fn spec(intent: &Intent, origin: Option<&JobOrigin>, sources: &[String]) -> 
         "priority": Some(intent.priority).filter(|priority| !priority.is_normal()),
         "wait": intent.wait,
         "away": intent.away,
+        "notify": intent.notify,
     })))
 }
 
@@ -183,7 +184,7 @@ mod tests {
     #[test]
     fn spec_is_an_intent_file_that_means_the_same_job() {
         let job = intent(&json!({
-            "priority": "low", "wait": "2h", "price": "0.5EUR/h",
+            "priority": "low", "wait": "2h", "notify": "end", "price": "0.5EUR/h",
             "where": { "domains": ["ben"], "gpu": "gpu-memory>=24Gi" },
             "workloads": [{
                 "name": "a", "image": "python:3.13", "command": ["echo", "$$x", "", "1"], "out": ["a/", "b:c"],

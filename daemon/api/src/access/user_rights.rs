@@ -32,8 +32,8 @@ const ALWAYS: &str = "
     GET    /v1/evictions /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
     GET    /v1/domain /v1/domain/members /v1/domain/names /v1/partners /v1/partners/requests /v1/partners/known
     GET    /v1/federator /v1/zones /v1/subscriptions /v1/federations /v1/federations/{which} /v1/pools /v1/machines
-    GET    /v1/lab /v1/library /v1/library/subscriptions /v1/library/blobs/{digest} /v1/library/folders
-    GET    /v1/records/{name}
+    GET    /v1/lab /v1/lab/jobs /v1/library /v1/library/subscriptions /v1/library/blobs/{digest} /v1/library/folders
+    GET    /v1/records/{name} /v1/queue
     POST   /v1/intents /v1/applications /v1/manifests /v1/modules /v1/bundles /v1/inputs /v1/local-images
     POST   /v1/library/folders /v1/library/folders/delete /v1/library/parts /v1/library/room /v1/architectures
     POST   /v1/library/blobs /v1/library/images /v1/library/files /v1/library/fetch /v1/discover /v1/sessions

@@ -213,6 +213,17 @@ impl Tokens {
         })
     }
 
+    /// Revokes a user's tokens and browser logins, and returns the names of the tokens.
+    pub(crate) fn revoke_user(&self, user: UserName) -> Result<Vec<String>, Problem> {
+        let mut names = Vec::new();
+        self.change(|tokens| {
+            let revoked = tokens.extract_if(.., |token| token.user == Some(user));
+            names.extend(revoked.filter(|token| token.code.is_none()).map(|token| token.name));
+            Ok(())
+        })?;
+        Ok(names)
+    }
+
     /// Changes the tokens, first in the file.
     fn change(&self, change: impl FnOnce(&mut Vec<StoredToken>) -> Result<(), Problem>) -> Result<(), Problem> {
         let mut stored = self.stored.write();
@@ -321,6 +332,18 @@ mod tests {
         tokens.revoke("operate").unwrap();
         let next = tokens.caller(&tokens.issue(Scope::Operate)).unwrap();
         assert_eq!((tokens.is_valid(&caller), tokens.is_valid(&next)), (false, true));
+    }
+
+    #[test]
+    fn removing_a_user_revokes_only_that_users_tokens() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = empty(folder.path());
+        for (name, user) in [("laptop", "ana"), ("desktop", "ben"), ("script", "ana")] {
+            let body = TokenBody { name: name.to_owned(), user: user.parse().ok(), scope: Scope::Read, ttl: None };
+            tokens.create(body, None).unwrap();
+        }
+        assert_eq!(tokens.revoke_user("ana".parse().unwrap()).unwrap(), ["laptop", "script"]);
+        assert_eq!(empty(folder.path()).users(), ["ben".parse::<UserName>().unwrap()]);
     }
 
     #[test]

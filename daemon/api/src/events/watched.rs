@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use crate::{
     State,
     callers::{caller::Caller, tokens},
-    library, market,
+    lab, library, market,
     node::{self, overview},
     partners::{self, federations, operators, subscriptions, zones},
     schema::{Scope, volatile},
@@ -180,7 +180,7 @@ tables! { |state|
     "federations" at "/v1/federations" => federations::list(state).await?,
     "flavours" at "/v1/flavours" => market::flavours(state).await?,
     "hosted" at "/v1/hosted" => overview::hosted(state).await?,
-    "intents" at "/v1/intents" => intents::with_lab(state.0.reader.intents().await?.page(), &state.0.lab_intents.borrow()),
+    "intents" at "/v1/intents" => intents::with_lab(state.0.reader.intents().await?.page(), &lab::intents::known(&state).await),
     "library" at "/v1/library" => library::list(state).await?,
     "map" at "/v1/map" => overview::map(state).await?,
     "members" at "/v1/domain/members" => node::members(state).await?,

@@ -4,7 +4,7 @@ use std::{fmt::Display, time::Duration};
 
 use agent::Managers;
 use axum::{
-    body::{Body, to_bytes},
+    body::{Body, Bytes, to_bytes},
     extract::Request,
     http::{StatusCode, header},
     response::Response,
@@ -31,7 +31,7 @@ const MAX_DOCUMENT: usize = 64 << 20;
 /// The node that invited this one for its user.
 #[derive(Debug, Clone)]
 pub(crate) struct LabNode {
-    id: NodeId,
+    pub(super) id: NodeId,
     pub(crate) name: String,
 }
 
@@ -125,9 +125,12 @@ impl LabNode {
         self.parse(self.get(state, path).await?).await
     }
 
+    pub(super) async fn bytes(&self, body: Body) -> Result<Bytes, LabError> {
+        to_bytes(body, MAX_DOCUMENT).await.map_err(|error| self.unreachable(error))
+    }
+
     pub(super) async fn parse<T: DeserializeOwned>(&self, body: Body) -> Result<T, LabError> {
-        let json = to_bytes(body, MAX_DOCUMENT).await.map_err(|error| self.unreachable(error))?;
-        serde_json::from_slice(&json).map_err(|error| self.unreachable(error))
+        serde_json::from_slice(&self.bytes(body).await?).map_err(|error| self.unreachable(error))
     }
 
     pub(super) fn unreachable(&self, cause: impl Display) -> LabError {

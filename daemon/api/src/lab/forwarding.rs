@@ -1,5 +1,6 @@
 //! Passes calls on to the lab's node: those under `/lab`, and those on an intent that it manages.
 
+use agent::{Command, Managers};
 use axum::{
     Extension, RequestExt as _,
     extract::{MatchedPath, RawPathParams, Request},
@@ -8,24 +9,34 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use daemon_http::problem::Problem;
+use handover::Stage;
 use hyper_util::rt::TokioIo;
-use orchestrator::intent::split_name;
+use kernel::IntentId;
 
 use super::{
     calling::{LabNode, SCOPE_HEADER},
-    intents, ports,
+    following, intents, ports,
 };
 use crate::{
     State,
     callers::caller::Caller,
-    schema::{Intent, IntentServices, LAB_PREFIX},
-    tables::resolve::{self, Liveness},
+    schema::{Intent, IntentServices, LAB_PREFIX, Submitted},
+    tables::resolve,
 };
 
+const INTENTS_ROUTE: &str = "/v1/intents";
 const INTENT_ROUTE: &str = "/v1/intents/{id}";
 const SERVICES_ROUTE: &str = "/v1/intents/{id}/services";
 /// The calls that open a port to other machines, which the lab's node must not do for a member.
 const PORT_ROUTES: &str = "/v1/intents/{id}/ports";
+
+/// The node that answers a call on an intent.
+enum Destination {
+    Here,
+    Lab,
+    /// This node, from what is left of a job that the lab's node has lost.
+    Lost(IntentId),
+}
 
 /// `/lab/…`: makes any call at the lab's node.
 pub(crate) async fn call(
@@ -37,7 +48,13 @@ pub(crate) async fn call(
     let lab = lab.ok_or_else(|| Problem::not_found("no lab's node manages this node's jobs"))?;
     let path = request.uri().path_and_query().and_then(|path| path.as_str().strip_prefix(LAB_PREFIX)?.parse().ok());
     *request.uri_mut() = path.ok_or_else(|| Problem::not_found("unknown path"))?;
-    forward(&state, &lab, caller, request).await
+    let is_submission = request.method() == Method::POST && request.uri().path() == INTENTS_ROUTE;
+    let response = forward(&state, &lab, caller, request).await?;
+    if is_submission && response.status().is_success() {
+        // The user may close the laptop as soon as the command has ended. The lab's node has the job even if this fails.
+        let _ = following::refresh(&state, &lab).await;
+    }
+    Ok(response)
 }
 
 /// Sends a call on an intent to the node that manages that intent.
@@ -48,15 +65,18 @@ pub(crate) async fn route(
     next: Next,
 ) -> Result<Response, Problem> {
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    let shows_intent = route == INTENT_ROUTE && request.method() == Method::GET;
+    let is_whole_intent = route == INTENT_ROUTE;
+    let shows_intent = is_whole_intent && request.method() == Method::GET;
     let shows_services = route == SERVICES_ROUTE;
     let publishes_port = route.starts_with(PORT_ROUTES);
     let lab = if route.starts_with(INTENT_ROUTE) { LabNode::in_use(&state).await } else { None };
     let Some(lab) = lab else { return Ok(next.run(request).await) };
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
     let wanted = parameters.as_ref().and_then(|all| all.iter().next()).map_or("", |(_, value)| value);
-    if !is_at_lab(&state, wanted).await? {
-        return Ok(next.run(request).await);
+    match destination(&state, wanted).await? {
+        Destination::Here => return Ok(next.run(request).await),
+        Destination::Lost(id) => return answer_for_lost(&state, id, is_whole_intent.then_some(request.method())).await,
+        Destination::Lab => {}
     }
 
     if publishes_port {
@@ -73,32 +93,50 @@ pub(crate) async fn route(
     if shows_services {
         let mut services: IntentServices = lab.parse(response.into_body()).await?;
         let mut intent: Intent = lab.read(&state, &intent_path).await?;
-        intents::localise(&state, &lab, &mut intent).await;
+        ports::localise(&state, &lab, &mut intent).await;
         ports::show_local(&intent, &mut services.ports);
         return Ok(axum::Json(services).into_response());
     }
     let mut intent: Intent = lab.parse(response.into_body()).await?;
-    intents::localise(&state, &lab, &mut intent).await;
+    ports::localise(&state, &lab, &mut intent).await;
     Ok(axum::Json(intent).into_response())
 }
 
-/// Returns whether a text refers to an intent of the lab's node, rather than to one of this node.
-async fn is_at_lab(state: &State, wanted: &str) -> Result<bool, Problem> {
+/// Resolves a text among the intents of both nodes.
+async fn destination(state: &State, wanted: &str) -> Result<Destination, Problem> {
     let own = state.0.reader.intents().await?;
-    let Some(here) = resolve::intent(state, wanted).await.ok().and_then(|id| own.get(&id)) else {
-        // A text that matches several intents here gets its error from this node.
-        return Ok(!own.views().any(|view| view.id.to_string().starts_with(wanted.trim())));
+    let id = match resolve::intent(state, wanted).await {
+        // Neither an id nor a command for one of this node's servers has to wait for the lab.
+        Ok(id) if wanted.trim().parse() == Ok(id) => id,
+        Ok(id) if own.get(&id).is_some_and(|here| here.tasks.is_none() && !here.phase.has_ended()) => id,
+        Ok(_) | Err(_) => match resolve::intent_among(state, wanted, &intents::current(state).await).await {
+            Ok(id) => id,
+            // The copy may be out of date, and the lab's node resolves texts in the same way.
+            Err(problem) if problem.is_not_found() => return Ok(Destination::Lab),
+            Err(problem) => return Err(problem),
+        },
     };
-    // Commands for this node's servers must not wait for the lab.
-    let is_live_server = here.tasks.is_none() && !here.phase.has_ended();
-    if here.name != split_name(wanted.trim()).0 || is_live_server {
-        return Ok(false);
+    if own.get(&id).is_some() {
+        return Ok(Destination::Here);
     }
-    // The intents of both nodes are ranked as those of one node are.
-    let rank_here = (Liveness::of_intent(&here.phase.into(), !here.kept.is_empty()), Some(here.arrived));
-    let mut namesakes = intents::current(state).await.into_iter().filter(|intent| intent.name == here.name);
-    Ok(namesakes
-        .any(|intent| (Liveness::of_intent(&intent.phase, !intent.kept.is_empty()), intent.created_at) > rank_here))
+    let stage = state.0.agent.read(move |managers: &Managers, _| managers.handover.job(&id).map(|job| job.stage));
+    Ok(if stage.await? == Some(Stage::Lost) { Destination::Lost(id) } else { Destination::Lab })
+}
+
+/// Shows or deletes a lost job, given the `method` of a call on the intent itself. Any other call gets the reason of the loss.
+async fn answer_for_lost(state: &State, id: IntentId, method: Option<&Method>) -> Result<Response, Problem> {
+    let intent = intents::known(state).await.into_iter().find(|intent| intent.id == id);
+    let intent = intent.ok_or_else(|| Problem::not_found(format!("there is no workload {id}")))?;
+    match method {
+        Some(&Method::GET) => Ok(axum::Json(intent).into_response()),
+        Some(&Method::DELETE) => {
+            state.0.agent.command(Command::Handover(handover::Command::Forget(id))).await?;
+            Ok(axum::Json(Submitted { id }).into_response())
+        }
+        Some(_) | None => {
+            Err(Problem::not_found(format!("job '{}' was {}", intent.name, intent.reason.unwrap_or_default())))
+        }
+    }
 }
 
 async fn forward(state: &State, lab: &LabNode, caller: Caller, mut request: Request) -> Result<Response, Problem> {

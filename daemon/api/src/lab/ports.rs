@@ -54,8 +54,9 @@ pub(crate) struct ConnectQuery {
     port: String,
 }
 
-/// At the member: opens the ports of an intent of the lab's node, and replaces its addresses by those on this machine.
+/// At the member: adapts an intent of the lab's node. Opens its ports, and replaces its addresses by those on this machine.
 pub(super) async fn localise(state: &State, lab: &LabNode, intent: &mut Intent) {
+    intent.lab = Some(lab.name.clone());
     let Some(surroundings) = &state.0.surroundings else { return };
     if intent.phase.has_ended() {
         return close(state, intent.id);

@@ -34,6 +34,8 @@ pub(super) fn contents(FolderParts { files, archives, attributes }: FolderParts)
 pub(crate) async fn room(state: State, Json(body): Json<RoomBody>) -> Answer<LibraryRoom> {
     let library = state.library()?;
     let own = library.accessible(state.user(), body.digests.iter().copied().collect()).await?;
+    // A client's first question has no digests, so its files may still turn out to be here already.
+    let is_final = !body.digests.is_empty();
     let mut room = library.room(body.bytes, own).await?;
     // The part of a file that an interrupted upload has brought needs no further space.
     for &digest in &body.digests {
@@ -43,6 +45,9 @@ pub(crate) async fn room(state: State, Json(body): Json<RoomBody>) -> Answer<Lib
     }
     if let Some(user) = state.user() {
         room = library.room_in_share(user, body.digests.into_iter().collect(), room).await?;
+    }
+    if is_final && body.bytes > room.later {
+        library.note_lack_of_room();
     }
     Ok(axum::Json(room))
 }

@@ -34,9 +34,10 @@ pub(crate) async fn read(state: &State, posted: Value) -> Result<Intent, Problem
 
 /// Finds the images and files of an intent in the library, and notes which images its other references mean on this machine.
 /// A job without files does without workers if only providers without them suit it. Refuses networks that this domain does
-/// not belong to, and labs that don't exist.
+/// not belong to, labs that don't exist, and notifications that this node can't send.
 pub(crate) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     crate::partners::network_names::check(state, intent).await?;
+    super::notify::check(state, intent).await?;
     let place = &mut intent.place;
     if !place.domains.is_empty() || !place.not_domains.is_empty() {
         let names = place.domains.iter_mut().chain(&mut place.not_domains).collect();

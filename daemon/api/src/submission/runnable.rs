@@ -91,7 +91,8 @@ pub(crate) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
     let providers = survey::take(state).await?;
     let is_patient = intent.wait_limit() > DEFAULT_WAIT || intent.job().is_some();
     let is_away = |provider: &Provider| {
-        provider.access == Access::Draining || !provider.is_of_domain && provider.access != Access::Unshared
+        provider.access == Access::Draining
+            || !provider.is_of_domain && !matches!(provider.access, Access::Unshared | Access::Ended)
     };
     let is_full = providers.iter().flat_map(|provider| &provider.offers).any(|offer| runs(&offer.flavour, RUNTIME));
     let may_return = providers.iter().any(|provider| provider.offers.is_empty() && (is_patient || is_away(provider)));

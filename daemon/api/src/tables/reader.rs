@@ -143,6 +143,11 @@ impl Intents {
         self.rows.get(id).map(|row| row.providers.add_to(view::intent(&row.view, version, clock::wall())))
     }
 
+    /// Returns the entry of one intent in the list.
+    pub(crate) fn listed(&self, id: &IntentId) -> Option<schema::Intent> {
+        self.rows.get(id).map(|row| row.providers.add_to(view::listed(&row.view)))
+    }
+
     /// Returns the list as JSON.
     pub(crate) fn page(&self) -> Page<Vec<schema::Intent>> {
         self.page.get_or_init(|| self.list(|_| true)).clone()

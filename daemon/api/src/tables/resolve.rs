@@ -17,7 +17,11 @@ use rear_proto::{Code, Refusal, flavour::Domain};
 use daemon_views::providers::partner_names;
 
 use super::reader::Intents;
-use crate::{State, callers::ownership, schema::Phase};
+use crate::{
+    State,
+    callers::ownership,
+    schema::{Intent, Phase},
+};
 
 /// Minimum length of a partial id. Short names such as `db` or `fe` are also valid beginnings of ids: after their
 /// object is deleted, they must not match the id of another.
@@ -222,6 +226,11 @@ where
 
 /// Returns the intent that a text refers to. For a user, it never returns that of somebody else.
 pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Problem> {
+    intent_among(state, wanted, &[]).await
+}
+
+/// Like [`intent`], but the intents that a lab's node manages for this member count, too.
+pub(crate) async fn intent_among(state: &State, wanted: &str, at_lab: &[Intent]) -> Result<IntentId, Problem> {
     let text = not_empty("workload", wanted)?;
     if let (Ok(id), None) = (text.parse(), state.user()) {
         return Ok(id);
@@ -239,7 +248,13 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
         since: Some(view.arrived),
         ..NamedObject::new(view.id, view.phase.name())
     });
-    let id = resolve("workload", text, &known.collect::<Vec<_>>())?;
+    let at_lab = at_lab.iter().map(|intent| NamedObject {
+        name: Some(intent.name.clone()),
+        liveness: Liveness::of_intent(&intent.phase, !intent.kept.is_empty()),
+        since: intent.created_at,
+        ..NamedObject::new(intent.id, &intent.phase.to_string())
+    });
+    let id = resolve("workload", text, &known.chain(at_lab).collect::<Vec<_>>())?;
     ownership::check_owner(state, all.get(&id).and_then(|view| view.user))?;
     Ok(id)
 }

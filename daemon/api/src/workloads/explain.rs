@@ -3,11 +3,14 @@
 mod paths;
 mod remedies;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use agent::{Command, CommandResponse, Managers};
 use daemon_http::{body::Path, problem::Problem};
-use daemon_views::{partners, providers::Names, survey};
+use daemon_views::{partners, providers::Names, servers, survey};
 use discovery::messages::{Discovered, Why};
 use kernel::{ContractId, DomainKey, IntentId, NodeId, Time};
 use orchestrator::{IntentView, Need, Phase, intent::LocalBuild, view::Tie};
@@ -127,6 +130,15 @@ fn lost_members(managers: &Managers, places: &[(Option<NodeId>, Option<ContractI
     lost.map(|member| member.node).filter(|node| sellers.contains(node)).collect()
 }
 
+/// Returns the remedy if this node's disk is full. It names the node, because a lab's members read it on their own machines.
+fn own_disk_remedy(managers: &Managers) -> Option<String> {
+    if managers.contract.has_disk_space() {
+        return None;
+    }
+    let name = managers.federation.own_domain().display_name();
+    Some(format!("free up space on the disk of {name}: run `tombolo doctor` there to see how much is needed"))
+}
+
 fn unknown(id: &IntentId) -> Problem {
     Problem::not_found(format!("there is no workload {id}"))
 }
@@ -171,6 +183,7 @@ async fn workload(
         let neighbours = Neighbours {
             own,
             lost: lost.map(|member| member.node).collect(),
+            laptops: servers::laptops(managers),
             names: managers.federation.own_domain().names(),
             latencies,
             partners: removal
@@ -211,12 +224,15 @@ async fn workload(
     let own_capacity = own.iter().map(|(fit, flavour)| remedies::capacity(flavour, &fit.partition));
     let capacity = ranked.iter().map(|offer| remedies::capacity(&offer.candidate.flavour, &offer.fit.partition));
     let capacity: usize = own_capacity.chain(capacity).sum();
-    let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
+    let lost = neighbours.lost.iter().filter(|node| !neighbours.laptops.contains(node));
+    let lost = lost.take(MAX_LOST).map(|node| neighbours.member(node));
     let mut lost: Vec<_> = lost.map(|name| format!("start this domain's node {name}: it is not connected")).collect();
     if state.0.agent.read(|managers, _| managers.rear.is_draining()).await? {
         lost.push("end the drain of this node: run `tombolo node drain --end`".to_owned());
     }
-    let refused = intent.refusal().and_then(remedies::refused);
+    let full_disk = state.0.agent.read(|managers, _| own_disk_remedy(managers)).await?;
+    let full_disk = full_disk.filter(|_| intent.refusal() == Some(Code::Storage));
+    let refused = full_disk.or_else(|| intent.refusal().and_then(remedies::refused));
     let own_use = remedies::own_use(&selector, &offers).filter(|_| nodes.is_empty());
     let id = intent.id;
     let is_over_limit = state.0.agent.read(move |managers, _| managers.orchestrator.is_over_limit(&id)).await?;
@@ -263,6 +279,8 @@ async fn workload(
 struct Neighbours {
     /// Members that are not connected.
     lost: Vec<NodeId>,
+    /// Members that offer nothing.
+    laptops: BTreeSet<NodeId>,
     /// This node and its domain.
     own: Option<(NodeId, DomainKey)>,
     /// The names of this domain's nodes.

@@ -16,8 +16,7 @@ use compose::env_file::{self, Dialect, Written};
 use kernel::ContractId;
 use rear::offer::AccountSource;
 use rear_proto::account::{MAX_ACCOUNT, is_name};
-use rustix::process::{Pid, Signal, kill_process_group};
-use system::text;
+use system::{ProcessGroup, text};
 use tokio::{io::AsyncReadExt as _, process::Command, time::timeout};
 
 /// How long a command may take: slower ones would keep buyers waiting.
@@ -36,7 +35,7 @@ pub(super) async fn run(program: &Path, contract: ContractId) -> Result<String, 
     // A group of its own, to end also the programs that it has started.
     let mut child =
         command.process_group(0).kill_on_drop(true).spawn().map_err(|error| format!("can't start: {error}"))?;
-    let mut group = Group(child.id());
+    let group = ProcessGroup::of(child.id());
     let mut output = Vec::new();
     let running = async {
         if let Some(stdout) = child.stdout.take() {
@@ -47,25 +46,14 @@ pub(super) async fn run(program: &Path, contract: ContractId) -> Result<String, 
     let ended = timeout(TIMEOUT, running).await;
     if ended.is_ok() {
         // The command may have started a server on purpose.
-        group.0 = None;
+        group.release();
     }
-    drop(group);
     match ended {
         Err(_) => Err(format!("took more than {} s", TIMEOUT.as_secs())),
         Ok(Err(error)) => Err(format!("could not be monitored: {error}")),
         Ok(Ok(status)) if !status.success() => Err(format!("failed ({status}); run it by hand to see its output")),
         Ok(Ok(_)) if output.len() > MAX_ACCOUNT => Err(format!("printed more than {MAX_ACCOUNT} bytes")),
         Ok(Ok(_)) => String::from_utf8(output).map_err(|_| "printed something other than text".to_owned()),
-    }
-}
-
-/// The processes of a command that takes too long; they end with this value.
-struct Group(Option<u32>);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        let group = self.0.and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        let _ = group.map(|group| kill_process_group(group, Signal::KILL));
     }
 }
 

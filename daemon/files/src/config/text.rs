@@ -15,12 +15,13 @@ use std::fmt::Write as _;
 use kernel::Settings;
 
 pub use self::changes::{runs_containers, with_containers, with_offers, with_price, with_setting};
-use super::{Config, Lab, Library, Runtime, Storage, Transport, VirtualNodes};
+use super::{Config, Lab, Library, Notify, Runtime, Storage, Transport, VirtualNodes};
 
 /// The sections, in the order of the file.
 const SECTIONS: &[Section] = &[
     Section::of::<Config>(""),
     Section::of::<Lab>("lab"),
+    Section::of::<Notify>("notify"),
     Section::of::<Transport>("transport"),
     Section::of::<Storage>("storage"),
     Section::of::<Library>("library"),

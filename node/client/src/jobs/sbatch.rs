@@ -56,7 +56,12 @@ impl Job<'_> {
                 bail!("{name} reads ${variable}, which only sbatch sets: pass -e {variable}={example}");
             }
         }
-        Ok(Some(format!("the #SBATCH lines of {name} are ignored; only the job's own resources and limits apply")))
+        let mut note =
+            format!("the #SBATCH lines of {name} are ignored; only the job's own resources and limits apply");
+        if options.iter().any(|word| word.starts_with("--mail-")) {
+            note.push_str("; --notify takes the place of --mail-type");
+        }
+        Ok(Some(note))
     }
 
     fn sets(&self, variable: &str) -> bool {
@@ -139,6 +144,11 @@ mod tests {
             assert!(check(script, &[variable], true).is_ok(), "{script}");
         }
         assert!(check("#SBATCH -c 4\necho $SLURM_JOB_ID ${SLURM_CPUS_PER_TASK:-1}", &[], false).is_ok());
+    }
+
+    #[test]
+    fn request_for_mail_leads_to_notify() {
+        assert!(check("#SBATCH --mail-type=END", &[], false).unwrap().unwrap().contains("--notify"));
     }
 
     #[test]

@@ -69,11 +69,18 @@ impl<'a> Shortage<'a> {
 
     /// Returns what the user calls the room, and how it can grow.
     const fn words(&self) -> (&'static str, &'static str) {
-        match (self.room.is_share, self.client.is_for_lab) {
-            (true, true) => ("your share of your lab's library", "ask the operator to raise the node's library.size"),
-            (true, false) => ("your share of the library", "ask the operator to raise the node's library.size"),
-            (false, _) => ("your node's library", "raise the node's library.size"),
-        }
+        let name = match (self.room.is_share, self.client.is_for_lab) {
+            (true, true) => "your share of your lab's library",
+            (true, false) => "your share of the library",
+            (false, _) => "your node's library",
+        };
+        let remedy = match (self.room.is_share, self.room.is_disk_limited) {
+            (true, true) => "ask the operator to free some space on the node's disk",
+            (true, false) => "ask the operator to raise the node's library.size",
+            (false, true) => "free some space on the node's disk",
+            (false, false) => "raise the node's library.size",
+        };
+        (name, remedy)
     }
 }
 

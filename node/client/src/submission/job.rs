@@ -11,8 +11,8 @@ use kernel::{Digest, IntentId, Quantity, Resources, Span};
 use layout::program;
 use orchestrator::{
     intent::{
-        Component, Constraints, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, PACKAGES_FOLDER, Port, Priority,
-        TASK_CPU, TASK_MEMORY, Tasks, WORKER_STORAGE, Worker, Workload,
+        Component, Constraints, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, NotifyOn, Out, PACKAGES_FOLDER, Port,
+        Priority, TASK_CPU, TASK_MEMORY, Tasks, WORKER_STORAGE, Worker, Workload,
     },
     local_images::escaped,
 };
@@ -92,6 +92,8 @@ pub struct Job {
     pub priority: Priority,
     pub wait: Option<Span>,
     pub away: Option<Span>,
+    /// The default is a setting of the node that manages the job.
+    pub notify: Option<NotifyOn>,
 }
 
 /// The GPUs that a container asks for.
@@ -168,6 +170,7 @@ impl Job {
             priority: Priority::default(),
             wait: None,
             away: None,
+            notify: None,
         }
     }
 
@@ -342,6 +345,7 @@ impl Job {
             wait: self.wait,
             priority: self.priority,
             away: self.away,
+            notify: self.notify,
             ..Intent::new(
                 name,
                 vec![Component { tasks: Some(tasks), local, all_gpus, ..Component::new(workload, slots) }],

@@ -10,7 +10,7 @@ use anyhow::{Context as _, anyhow};
 use kernel::Digest;
 use layout::program;
 use orchestrator::{
-    intent::{Constraints, Intent, PACKAGES_FOLDER},
+    intent::{Constraints, Intent, NotifyOn, PACKAGES_FOLDER},
     local_images::{Source, escaped, unescaped},
 };
 
@@ -49,6 +49,7 @@ pub struct Rerun {
     pub packages: Option<PathBuf>,
     pub image: Option<String>,
     pub place: Option<Constraints>,
+    pub notify: Option<NotifyOn>,
 }
 
 impl Rerun {
@@ -122,6 +123,7 @@ impl Rerun {
             components.push(bytes);
             anyhow::Ok(component)
         })?;
+        intent.notify = self.notify.or(intent.notify);
         if let Some(place) = &self.place {
             intent.place = place.clone();
         }

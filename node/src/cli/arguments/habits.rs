@@ -41,7 +41,7 @@ const HABITS: [(&[&str], &str); 22] = [
     ),
     (&["dashboard", "web", "open"], "`tombolo ui` opens the dashboard"),
     (&["drain", "cordon"], "`tombolo node drain` moves all workloads away from this node"),
-    (&["jobs", "queue", "squeue"], "`tombolo job list` lists the jobs"),
+    (&["jobs", "squeue"], "`tombolo job list` lists your jobs, and `tombolo queue` everybody's"),
     (&["sweep", "array"], SWEEP_ADVICE),
     (&["sbatch", "srun"], "`tombolo job run -- COMMAND` runs a job; with `--detach`, it returns at once"),
     (&["cancel", "scancel"], CANCEL_ADVICE),
@@ -69,7 +69,7 @@ const OTHER_OPTION_ADVICE: &str = "if this is an argument of the container's pro
     option of `docker run`, leave it out";
 
 /// A command, some options of other programs, and the advice for them. No options stand for a word too many.
-const ARGUMENTS: [(&str, &str, &str); 18] = [
+const ARGUMENTS: [(&str, &str, &str); 19] = [
     ("submit", "-f", "list the files without `-f`: `tombolo submit FILE`"),
     (
         "submit",
@@ -95,6 +95,11 @@ const ARGUMENTS: [(&str, &str, &str); 18] = [
     ("job run", "-i -t --interactive --tty", "a job has no terminal: leave this out, or send input with `--stdin`"),
     ("job run", "--entrypoint", "write the program as the command: a job skips the image's entrypoint"),
     ("job run", "-w --workdir", "a task starts in the folder with the files of `--in`: write 'cd DIR && COMMAND'"),
+    (
+        "job run",
+        "--mail-user --mail-type",
+        "write `--notify end` or `--notify fail`; the operator of the job's node chooses your address",
+    ),
     ("job run", "--restart", "write `--retries NUMBER`"),
     ("job run", "--platform", "write a condition such as `--where arch=arm64`"),
     ("job run", "--network --net --add-host --dns", "name the hosts that the tasks need with `--reach HOST`"),
@@ -105,7 +110,7 @@ const ARGUMENTS: [(&str, &str, &str); 18] = [
     ),
     ("exec", "", EXEC_ADVICE),
     ("scale", "--replicas", "write only the number: `tombolo scale NAME 3`"),
-    ("delete", "--all", "name each workload to delete: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
+    ("delete", "--all", "name the workloads, or choose them with an option such as `--state ended`"),
 ];
 
 /// Commands that are lists themselves, so that `list` after them adds nothing.
@@ -230,6 +235,7 @@ mod tests {
             ("tombolo submit --link db --image nginx", "compose file"),
             ("tombolo job run --image a -v data:/data ls", "--in PATH"),
             ("tombolo job run --image a --entrypoint ls", "as the command"),
+            ("tombolo job run --mail-type=END ls", "--notify end"),
         ] {
             let error = error(line);
             assert!(error.contains(advice), "{line}: {error}");

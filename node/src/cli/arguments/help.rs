@@ -28,6 +28,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "shell",
             "ssh-config",
             "ps",
+            "queue",
             "intents",
             "logs",
             "explain",

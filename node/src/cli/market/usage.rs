@@ -43,6 +43,9 @@ pub(crate) struct UsageArgs {
     /// Only the usage of this user
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
+    /// Leave out your usage at your lab's node
+    #[arg(long, conflicts_with_all = ["receipts", "verify"])]
+    here: bool,
     /// Print CSV for a spreadsheet
     #[arg(long)]
     csv: bool,
@@ -84,7 +87,7 @@ impl Group {
 }
 
 pub(crate) async fn usage(global: &Global, args: UsageArgs) -> anyhow::Result<()> {
-    let UsageArgs { month, from, to, mut by, partner, user, csv, receipts, verify } = args;
+    let UsageArgs { month, from, to, mut by, partner, user, here, csv, receipts, verify } = args;
     if let Some(file) = verify {
         return receipts::verify(global, &file);
     }
@@ -100,7 +103,7 @@ pub(crate) async fn usage(global: &Global, args: UsageArgs) -> anyhow::Result<()
     if receipts {
         return receipts::show(global, path, filters[2].1.as_deref()).await;
     }
-    let response = global.client()?.get(path).await?;
+    let response = global.client()?.get(path.with_optional("here", here.then_some(true))).await?;
     if global.json() {
         return terminal::print_json(&response);
     }

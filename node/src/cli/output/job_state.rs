@@ -8,12 +8,12 @@ use kernel::Span;
 
 use crate::cells::{Cell, full_name, problem, short_node_id, silence, size, waiting};
 
-/// The most failed tasks that the summary names.
-const NAMED_FAILURES: usize = 5;
-
 /// Returns the state of a job as one sentence.
 pub(crate) fn state(job: &Intent) -> String {
     let Some(tasks) = &job.tasks else { return String::new() };
+    if job.lost {
+        return job.reason.as_ref().map(Cell::cell).unwrap_or_default();
+    }
     if tasks.ended {
         return outcome(job, tasks);
     }
@@ -52,14 +52,12 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
     let left = tasks.count.saturating_sub(tasks.succeeded + tasks.failed);
     let name = full_name(job);
     let mut text = format!("{} succeeded", tasks.succeeded);
-    if let Some(first) = tasks.failures.first() {
-        let alike = tasks.failures.iter().filter(|other| other.failure == first.failure).take(NAMED_FAILURES);
-        let mut numbers: Vec<_> = alike.map(|failure| failure.task.to_string()).collect();
-        numbers.extend((tasks.failed as usize > numbers.len()).then(|| "…".to_owned()));
-        if tasks.count == 1 {
-            return first.failure.reason.cell();
-        }
-        text += &format!(", {} failed ({}: {})", tasks.failed, numbers.join(", "), first.failure.reason.cell());
+    if let Some(only) = tasks.failures.first().filter(|_| tasks.count == 1) {
+        return only.failure.reason.cell();
+    }
+    let summary = tasks.failure_summary.as_ref().map(|summary| format!(" ({})", summary.cell())).unwrap_or_default();
+    if tasks.failed > 0 {
+        text += &format!(", {} failed{summary}", tasks.failed);
     }
     if left > 0 {
         let own = job
@@ -69,7 +67,9 @@ fn outcome(job: &Intent, tasks: &Tasks) -> String {
             .find_map(|workload| workload.reason.as_ref());
         let reason =
             names::in_text(&own.or(job.reason.as_ref()).map_or_else(|| "it was deleted".to_owned(), Cell::cell));
-        text = if tasks.count == 1 { reason } else { format!("{text}, {left} left: {reason}") };
+        // If its failed tasks have stopped the job, the reason ends with the same summary.
+        let reason = reason.strip_suffix(summary.as_str()).unwrap_or(&reason);
+        text = if tasks.count == 1 { reason.to_owned() } else { format!("{text}, {left} left: {reason}") };
     }
     match (tasks.succeeded == tasks.count, tasks.count) {
         (true, 1) => "succeeded".to_owned(),

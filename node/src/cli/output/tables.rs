@@ -2,6 +2,7 @@
 
 mod empty;
 mod intents;
+mod lab;
 mod library;
 mod loans;
 mod machines;
@@ -9,11 +10,13 @@ mod market;
 mod nodes;
 mod partners;
 mod ps;
+mod queue;
 mod volumes;
 
 use std::{pin::pin, time::Duration};
 
 use anyhow::Context as _;
+use clap::Args;
 use client::{PatientClient, error::NoDaemon, routes::ApiPath};
 use daemon::{Listing, api::schema::Row};
 use kernel::Time;
@@ -30,7 +33,7 @@ use crate::{
 
 pub(crate) use self::{
     empty::is_cut_off,
-    intents::{INTENTS, JOBS},
+    intents::{FILTERED_JOBS, INTENTS, JOBS},
     library::{KEPT_FOLDERS, LIBRARY, LIBRARY_SUBSCRIPTIONS},
     loans::{EVICTIONS, LOANS},
     machines::{LABS, MACHINES},
@@ -41,12 +44,23 @@ pub(crate) use self::{
         ZONES, registration_hint,
     },
     ps::{DISK, PS},
+    queue::QUEUE,
     volumes::{HOSTED_VOLUMES, VOLUMES},
 };
 
 /// Refresh interval of a watched table.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const NO_MATCH: &str = "nothing matches this --state";
+
+/// The options of a table that a member combines with that of its lab's node.
+#[derive(Debug, Args)]
+pub(crate) struct LabTableArgs {
+    /// Leave out the figures of your lab's node
+    #[arg(long)]
+    here: bool,
+    #[command(flatten)]
+    table: TableArgs,
+}
 
 /// A heading, and the function that formats a row's cell below it.
 type Column<T> = (&'static str, fn(&T) -> String);
@@ -83,6 +97,10 @@ impl<T: 'static> Table<T> {
         order: |_| (0, None),
     };
 
+    fn path(&self) -> anyhow::Result<ApiPath> {
+        self.route.map(|route| route()).context("this table has no list of its own")
+    }
+
     fn lines(&self, rows: &[T], width: usize) -> Vec<String> {
         let blank = None::<String>.cell();
         let is_shown = |(heading, cell): &&Column<T>| {
@@ -106,6 +124,16 @@ pub(crate) async fn show<T: DeserializeOwned + 'static>(
     args: &TableArgs,
 ) -> anyhow::Result<()> {
     show_some(global, table, args, |_| true).await
+}
+
+/// Like [`show`], for a table that a member combines with that of its lab's node.
+pub(crate) async fn show_with_lab<T: DeserializeOwned + 'static>(
+    global: &Global,
+    table: &Table<T>,
+    args: &LabTableArgs,
+) -> anyhow::Result<()> {
+    let path = table.path()?.with_optional("here", args.here.then_some(true));
+    show_rows(global, path, &table.empty, &args.table, &|_| true, &|rows| print_json_rows(table, rows)).await
 }
 
 /// Prints a table from the daemon or, if that is stopped, from the data directory.
@@ -151,9 +179,11 @@ pub(crate) async fn show_some<T: DeserializeOwned + 'static>(
     args: &TableArgs,
     keeps: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<()> {
-    let print_rows = |rows: &Value| print(table, &response::read::<Vec<T>>(rows)?);
-    let route = table.route.context("this table has no list of its own")?;
-    show_rows(global, route(), &table.empty, args, &keeps, &print_rows).await
+    show_rows(global, table.path()?, &table.empty, args, &keeps, &|rows| print_json_rows(table, rows)).await
+}
+
+fn print_json_rows<T: DeserializeOwned + 'static>(table: &Table<T>, rows: &Value) -> anyhow::Result<()> {
+    print(table, &response::read::<Vec<T>>(rows)?)
 }
 
 /// The part of `show_some` that doesn't depend on the type of the rows, and so is compiled only once.

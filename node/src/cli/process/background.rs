@@ -23,6 +23,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     autostart::{self, Starts},
+    failed_start,
     local_daemon::{LocalDaemon, is_locked},
 };
 use crate::{
@@ -41,14 +42,19 @@ const SHUTDOWN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_LOG: u64 = 16 << 20;
 /// Time between two checks of that size.
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
-/// The exit code of a Rust program that has panicked.
-const PANICKED: i32 = 101;
 
 /// The way in which a daemon was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Started {
     Service,
     Detached,
+}
+
+/// A daemon that this command has started.
+struct Launched {
+    process: Child,
+    /// The size of the log at that time.
+    logged_before: u64,
 }
 
 impl Started {
@@ -280,33 +286,28 @@ async fn start(
     }
     // Otherwise the daemon would keep the caller's pipes open, and hold its locks.
     close_fds::set_fds_cloexec_threadsafe(3, &[]);
+    let logged_before = log.metadata().map_or(0, |file| file.len());
     let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn();
-    wait_until_ready(global, data, Some(child.context("cannot start the daemon")?)).await.map(|()| Started::Detached)
+    let launched = Launched { process: child.context("cannot start the daemon")?, logged_before };
+    wait_until_ready(global, data, Some(launched)).await.map(|()| Started::Detached)
 }
 
-async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Child>) -> anyhow::Result<()> {
+async fn wait_until_ready(global: &Global, data: &DataDir, mut launched: Option<Launched>) -> anyhow::Result<()> {
     let ready = wait::until_true(async || {
         if async { global.client_of_any_version()?.get(routes::status()).await }.await.is_ok() {
             return Ok(true);
         }
+        let Some(Launched { process, logged_before }) = launched.as_mut() else { return Ok(false) };
         // If the command's parent ignores SIGCHLD, the exit status is lost.
-        if let Some(status) = child.as_mut().and_then(|child| child.try_wait().transpose()) {
-            let log = fs::read(data.log()).unwrap_or_default();
-            let log = String::from_utf8_lossy(&log);
-            // A crash ends with hints about backtraces, which don't name its cause.
-            ensure!(
-                !status.is_ok_and(|status| status.code() == Some(PANICKED)),
-                "the daemon crashed while starting: see its log in {}",
-                data.log().display()
-            );
-            let reason = log.lines().last().unwrap_or_default().trim_start_matches("tombolo: ");
-            bail!("the daemon did not start: {reason}");
-        }
-        Ok(false)
+        let Some(status) = process.try_wait().transpose() else { return Ok(false) };
+        let exit_code = status.ok().and_then(|status| status.code());
+        bail!("{}", failed_start::explain(data, *logged_before, exit_code))
     });
     let seconds = CHANGE_TIMEOUT.as_secs();
     let late = || {
-        format!("the daemon did not answer within {seconds} s: run `{}` to check it", global.command("tombolo doctor"))
+        let remedy = failed_start::full_disk(data)
+            .unwrap_or_else(|| format!("run `{}` to check it", global.command("tombolo doctor")));
+        format!("the daemon did not answer within {seconds} s: {remedy}")
     };
     timeout(CHANGE_TIMEOUT, ready).await.ok().with_context(late)?
 }

@@ -10,7 +10,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use clap::Args;
 use client::{
     Client,
-    intents::{wait_until_gone, wait_until_stopped},
+    intents::{is_deleted, wait_until_gone, wait_until_stopped},
     jobs::stored,
     routes,
     volumes::fetch,
@@ -22,11 +22,13 @@ use serde_json::json;
 use system::clock::Stopwatch;
 
 use super::{
+    filter::Filter,
     intents::{is_live, notes_of_kept},
+    job::handover,
     volume::bring_home,
 };
 use crate::{
-    cells::full_name,
+    cells::{count, full_name, intent_state, short_id},
     cli::{Global, arguments::complete},
     terminal,
 };
@@ -39,8 +41,14 @@ const STOP_TIMEOUT: Span = Span::secs(660);
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
     /// The workloads: their names, ids or id prefixes
-    #[arg(add = complete::intents(), required = true, value_name = "ID")]
+    #[arg(add = complete::intents(), value_name = "ID")]
+    #[arg(required_unless_present_any = Filter::OPTIONS, conflicts_with_all = Filter::OPTIONS)]
     ids: Vec<String>,
+    #[command(flatten)]
+    filter: Filter,
+    /// Don't ask before deleting the workloads that match; unfetched files still need --delete-data
+    #[arg(long, short)]
+    yes: bool,
     /// Wait until all of the workloads' resources are released
     #[arg(long)]
     wait: bool,
@@ -56,10 +64,11 @@ pub(crate) struct DeleteArgs {
 /// Deletes intents, and waits until their resources are released if `--wait` is set.
 pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
     let client = global.client()?;
+    let names = if args.filter.is_empty() { args.ids.clone() } else { choose(global, &client, args).await? };
     // A mistake in one name must not leave the others half deleted.
     let mut ids = Vec::new();
     let mut earlier = BTreeMap::new();
-    for name in &args.ids {
+    for name in &names {
         let Intent { id, tasks, .. } = client.read(routes::intent(name)).await?;
         ids.extend((!ids.contains(&id)).then_some(id));
         earlier.insert(id, tasks.map(|tasks| tasks.after).unwrap_or_default());
@@ -97,12 +106,44 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     Ok(())
 }
 
+/// Lists the workloads that match the filter, and returns their ids once the user has agreed.
+async fn choose(global: &Global, client: &Client, args: &DeleteArgs) -> anyhow::Result<Vec<String>> {
+    handover::warn_of_absence(global).await?;
+    let mut intents = client.read(routes::intents()).await?;
+    intents.retain(|intent| {
+        let has_data_to_delete = args.delete_data && !intent.kept.is_empty();
+        args.filter.matches(intent) && (!is_deleted(intent) || has_data_to_delete)
+    });
+    if intents.is_empty() {
+        terminal::eprint_line("no workload matches these options");
+        return Ok(Vec::new());
+    }
+
+    intents.sort_by_key(|intent| intent.created_at);
+    let workloads = count(intents.len(), "workload");
+    let data = if args.delete_data { ", including all data and unfetched results" } else { "" };
+    terminal::eprint_line(&format!("This deletes {workloads}{data}:"));
+    for intent in &intents {
+        terminal::eprint_line(&format!("  {}  {} ({})", short_id(&intent.id), full_name(intent), intent_state(intent)));
+    }
+    if !args.yes {
+        ensure!(may_ask(), "nothing was deleted: add --yes to delete what is listed");
+        let has_agreed = terminal::confirm(&format!("Delete {workloads}?"))?;
+        ensure!(has_agreed, "nothing was deleted");
+    }
+    Ok(intents.iter().map(|intent| intent.id.to_string()).collect())
+}
+
+fn may_ask() -> bool {
+    io::stdin().is_terminal() && !terminal::is_in_script()
+}
+
 /// Says which files only a job or a shell has, unless there are none or the user gives them up.
 async fn guard_files(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<Option<String>> {
     let job: Intent = client.read(routes::intent(id)).await?;
     let name = full_name(&job);
-    let Some(tasks) = job.tasks.filter(|_| job.phase != Phase::Deleted) else { return Ok(None) };
-    let may_ask = io::stdin().is_terminal() && !terminal::is_in_script();
+    let Some(tasks) = job.tasks.filter(|_| job.phase != Phase::Deleted && !job.lost) else { return Ok(None) };
+    let may_ask = may_ask();
     let is_running = !tasks.ended && !tasks.running.is_empty();
     let loss = if is_running && may_ask {
         Some("the files of its running tasks".to_owned())
@@ -142,7 +183,7 @@ async fn unfetched(client: &Client, id: IntentId) -> anyhow::Result<Option<Strin
 /// Stops a workload with writable mounts, and brings their files home.
 async fn fetch_mounts(global: &Global, client: &Client, id: IntentId, timeout: Span) -> anyhow::Result<()> {
     let intent: Intent = client.read(routes::intent(id)).await?;
-    if intent.phase == Phase::Deleted {
+    if intent.phase == Phase::Deleted || intent.lost {
         return Ok(());
     }
     let is_unfetched = fetch::check_unfetched(client, &intent).await?;

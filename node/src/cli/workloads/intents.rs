@@ -36,7 +36,7 @@ pub(crate) enum IntentsCommand {
         #[arg(add = complete::intents())]
         id: String,
         /// Also list the steps taken to place the workloads, each with its time and the node and manager (part of the
-        /// daemon) that took it
+        /// daemon) that took it; with -v, also what they carried, and the id of each request for capacity
         #[arg(long)]
         steps: bool,
     },
@@ -167,7 +167,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     let events: Vec<IntentEvent> = client.read(routes::intent_events(id)).await.unwrap_or_default();
     events.iter().skip(events.len().saturating_sub(EVENTS)).try_for_each(print_event)?;
     if steps {
-        intent.steps.iter().flatten().try_for_each(print_step)?;
+        intent.steps.iter().flatten().try_for_each(|step| print_step(global, step))?;
     }
     Ok(())
 }
@@ -225,13 +225,19 @@ fn print_event(IntentEvent { at, text, count, .. }: &IntentEvent) -> anyhow::Res
     Ok(terminal::print_line(&format!("{DIM}{ago:>8}{DIM:#}  {}{times}", names::in_text(&text.cell())))?)
 }
 
-/// Prints a step of the protocol.
-pub(crate) fn print_step(step: &Step) -> anyhow::Result<()> {
-    let Step { step: number, node, manager, at_ms, what, .. } = step;
+/// Prints a step of the protocol and, for `-v`, its details.
+pub(crate) fn print_step(global: &Global, step: &Step) -> anyhow::Result<()> {
+    let Step { step: number, node, manager, at_ms, what, details, .. } = step;
     let node = short_node_id(node);
     let manager = manager.cell();
     let what = what.cell();
-    Ok(terminal::print_line(&format!("{at_ms:>6} ms  step {number:>2}  {node:9}  {manager:4}  {DIM}{what}{DIM:#}"))?)
+    terminal::print_line(&format!("{at_ms:>6} ms  step {number:>2}  {node:9}  {manager:4}  {DIM}{what}{DIM:#}"))?;
+    if global.is_verbose() {
+        for (name, value) in details {
+            terminal::print_line(&format!("           {}: {}", name.cell(), value.cell()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Prints the addresses of an intent's ports on this machine.

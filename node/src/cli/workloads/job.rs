@@ -37,11 +37,17 @@ use client::jobs::{
     Selection,
     follow::{Fetch, Follow},
 };
-use daemon::api::schema::Phase;
+use daemon::api::schema::{Intent, Phase};
+use serde_json::Value;
 
 use self::interrupts::Interrupt;
+use super::filter::Filter;
 use crate::{
-    cli::{Global, TableArgs, arguments::complete, output::tables},
+    cli::{
+        Global, TableArgs,
+        arguments::complete,
+        output::{response, tables},
+    },
     exit::OwnError,
     terminal,
 };
@@ -65,6 +71,8 @@ pub(crate) enum JobCommand {
         /// Refresh the table until interrupted
         #[arg(long)]
         watch: bool,
+        #[command(flatten)]
+        filter: Filter,
     },
     /// Show a job's progress, its running and failed tasks, and its record
     Show {
@@ -183,7 +191,7 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
     match command {
         JobCommand::Run { args, .. } => Box::pin(run::run(global, *args)).await.map_err(OwnError::wrap),
         JobCommand::Unsent(args) => sources::print_unsent(&args),
-        JobCommand::List { watch } => list(global, watch).await,
+        JobCommand::List { watch, filter } => list(global, watch, &filter).await,
         JobCommand::Show { name } => show::show(global, &name).await,
         JobCommand::Attach { name, keep_order, .. } => {
             follow::run(global, Follow { keep_order, ..attached(name) }, Interrupt::Asks).await.map_err(OwnError::wrap)
@@ -216,12 +224,13 @@ pub(crate) async fn logs(global: &Global, selection: Selection, waits: bool) -> 
     .await
 }
 
-async fn list(global: &Global, watch: bool) -> anyhow::Result<()> {
-    let keeps: fn(&serde_json::Value) -> bool = if global.json() {
-        |row| row.get("tasks").is_some()
-    } else {
-        |row| row.get("tasks").is_some() && row["phase"] != Phase::Deleted.name()
+async fn list(global: &Global, watch: bool, filter: &Filter) -> anyhow::Result<()> {
+    let keeps = |row: &Value| {
+        let Ok(intent) = response::read::<Intent>(row) else { return false };
+        let is_shown = global.json() || intent.phase != Phase::Deleted;
+        intent.tasks.is_some() && is_shown && filter.matches(&intent)
     };
+    let table = if filter.is_empty() { &tables::JOBS } else { &tables::FILTERED_JOBS };
     handover::warn_of_absence(global).await?;
-    tables::show_some(global, &tables::JOBS, &TableArgs { watch, state: None, limit: None }, keeps).await
+    tables::show_some(global, table, &TableArgs { watch, state: None, limit: None }, keeps).await
 }

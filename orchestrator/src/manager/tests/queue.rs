@@ -241,6 +241,27 @@ fn survey_names_a_requested_domain_that_offers_nothing() {
 }
 
 #[test]
+fn survey_names_a_former_lender_only_if_it_explains_the_wait() {
+    let small = Provider { name: "carla".into(), ..offering("oci", 0, 0, None) };
+    for (place, others, is_named) in
+        [("domains: [ben]", vec![small.clone()], true), ("", Vec::new(), true), ("", vec![small], false)]
+    {
+        let mut harness = queued(server("image: box", place));
+        survey(&mut harness, &[others, vec![absent(Access::Ended)]].concat());
+        let problem = harness.manager.standing(&ID).unwrap().problem.unwrap();
+        assert_eq!(problem.contains("ben no longer lends to this domain"), is_named, "{problem}");
+    }
+}
+
+#[test]
+fn survey_leaves_out_laptops() {
+    let mut harness = queued(job("out: results"));
+    let laptop = |access| Provider { name: "laptop".into(), is_laptop: true, ..absent(access) };
+    survey(&mut harness, &[laptop(Access::Offline), laptop(Access::Open), offering("oci tasks", 4, 1, None)]);
+    assert_eq!(harness.manager.standing(&ID).unwrap().problem.unwrap(), "ben is full (not enough free cores)");
+}
+
+#[test]
 fn shortage_names_the_abilities_that_other_providers_lack() {
     let mut harness = queued(server("image: box, ports: [{name: dns, port: 53, protocol: udp}]", ""));
     survey(&mut harness, &[offering("oci", 4, 4, None)]);

@@ -2,6 +2,7 @@
 
 mod after;
 mod allocations;
+mod announcing;
 mod collecting;
 mod keeping;
 mod notices;
@@ -260,7 +261,7 @@ fn job_stops_when_its_first_ten_tasks_fail() {
     batch.connect(0);
     (1..=10).for_each(|task| batch.end(0, (task, 1), 127));
     let view = batch.harness.view();
-    let why = "workload 'a' failed: its first 10 tasks all failed (task 1: exited with code 127)";
+    let why = "workload 'a' failed: its first 10 tasks all failed (1, 2, 3, 4, 5, …: exited with code 127)";
     assert_eq!((view.phase, view.reason.as_deref(), &batch.closed), (Phase::Failed, Some(why), &batch.slots));
 }
 

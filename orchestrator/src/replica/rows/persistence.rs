@@ -75,7 +75,7 @@ impl ReplicaSet {
         self.reasons.replace(progress.reason);
         self.was_placed = progress.was_placed;
         self.timeline.restore(progress.has_run, progress.times.into());
-        self.steps = Steps::restored(progress.steps.into_iter().map(Into::into).collect());
+        self.steps = Steps::restored(progress.steps.into_iter().map(Into::into).collect(), progress.step_details);
 
         self.custody.note_returns(&self.replicas);
         if progress.lacks_data_details {
@@ -110,6 +110,7 @@ impl ReplicaSet {
             deletes_data: self.deletes_data,
             stopped: self.stopped.clone(),
             volumes: self.inventory.clone(),
+            step_details: self.steps.stored_details(),
             steps: self.steps.recorded_steps().iter().cloned().map(Into::into).collect(),
             ..Progress::default()
         }

@@ -229,6 +229,10 @@ impl Placer {
             Code::QuotaExceeded => {
                 format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
             }
+            // Only the refusal's own text says whose disk is full.
+            Code::Storage => {
+                format!("{name} can't be placed: {} ({})", Code::Storage.sentence(), cut(&refusal.text()))
+            }
             Code::Timeout => format!("the providers that have room for {name} are not responding"),
             code => format!("{name} can't be placed: {}", code.sentence()),
         }

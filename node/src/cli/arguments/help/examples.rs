@@ -144,6 +144,7 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         &[
             ("Delete a workload; its provider keeps the data for a while", "delete shop"),
             ("Delete a workload and its data", "delete shop --delete-data"),
+            ("Delete the old workloads that have ended", "delete --state ended --older-than 30d"),
         ],
     ),
     ("status", &[("Show this node", "status"), ("Print the same for a script", "status --json")]),

@@ -45,6 +45,8 @@ const MAPS: [&str; 1] = ["additional"];
 const PLACES: [&str; 2] = ["latitude", "longitude"];
 /// The fields of selectors, in reasons and logs, that are followed by a name.
 const SELECTED: [&str; 4] = ["domain", "location", "service", "tags"];
+/// The fields of the log that hold a quoted name. It may be that of a job or a user that no table lists any more.
+const LOGGED: [&str; 6] = ["buyer", "name", "owner", "seller", "user", "workload"];
 /// The characters of an id of a contract or an intent that tables and logs show.
 const SHORT_ID: usize = 12;
 const NODE_ID: usize = 52;
@@ -66,6 +68,8 @@ pub(super) fn without_names(entries: Vec<Entry>, data: &str) -> Vec<Entry> {
     for (_, bytes) in &entries {
         if let Ok(value) = serde_json::from_slice::<Value>(bytes) {
             numbers.collect(&value);
+        } else {
+            numbers.collect_logged(&String::from_utf8_lossy(bytes));
         }
     }
     let replace = |(name, bytes): Entry| {
@@ -105,6 +109,14 @@ impl Numbers {
                 }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        }
+    }
+
+    fn collect_logged(&mut self, text: &str) {
+        for field in LOGGED {
+            let start = format!(" {field}=\"");
+            let names = text.split(start.as_str()).skip(1).filter_map(|rest| rest.split('"').next());
+            self.names.extend(names.filter(|name| name.chars().count() > 1).map(str::to_owned));
         }
     }
 

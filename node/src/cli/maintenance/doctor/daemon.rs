@@ -9,8 +9,8 @@ use client::{
 };
 use daemon::{
     api::schema::{
-        Flavour, FlavourKind, IncompatiblePeer, ListedPartner, NodeRole, Partnership, Peer, PeerRealm, Status,
-        VirtualNode, Warning, WarningKind,
+        Flavour, FlavourKind, IncompatiblePeer, ListedPartner, NodeRole, Partnership, Peer, Status, VirtualNode,
+        Warning, WarningKind,
     },
     config::{Config, ContainerEngine},
     measure,
@@ -27,8 +27,6 @@ use crate::cli::{Global, locator::CHECK_TIMEOUT, system_node::start_command};
 /// The tables that the checks read.
 type Tables = (Status, Vec<ListedPartner>, Vec<Peer>, Vec<Value>, Vec<VirtualNode>, Vec<Flavour>);
 
-/// Seconds without a connection after which a node counts as lost.
-const PATIENCE: u64 = 60;
 /// Time for other nodes to test the addresses of this one.
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -72,11 +70,11 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     };
     let mut checks = vec![Check::ok("daemon", format!("version {} runs", status.version))];
     // These have checks of their own.
-    let others = [WarningKind::Disk, WarningKind::Partners, WarningKind::Supernodes];
+    let others = [WarningKind::Disk, WarningKind::Members, WarningKind::Partners, WarningKind::Supernodes];
     let kinds = WarningKind::ALL.iter().filter(|kind| !others.contains(kind));
     checks.extend(kinds.map(|kind| warning(*kind, &status.warnings)));
     checks.extend(status.incompatible.iter().map(|peer| Check::warning("version", &peer.text, &peer.remedy)));
-    checks.extend([supernodes(&status), members(&status, &peers), overload(&status), restart(global)]);
+    checks.extend([supernodes(&status), members(&status), overload(&status), restart(global)]);
     checks.extend(super::gpus::of_daemon(&status.gpus));
     let uses_machine = config.is_none_or(|config| config.runtime.containers != ContainerEngine::Kubernetes);
     checks.extend(offers(&flavours).filter(|_| uses_machine));
@@ -148,33 +146,12 @@ fn supernodes(status: &Status) -> Check {
     }
 }
 
-/// Checks at a supernode whether the nodes of its domain are connected.
-fn members(status: &Status, peers: &[Peer]) -> Check {
-    const ID: &str = "members";
+/// Checks at a supernode whether the servers of its domain are connected.
+fn members(status: &Status) -> Check {
     if status.role != Some(NodeRole::Supernode) && !status.supernodes.is_empty() {
-        return Check::skipped(ID, "this check only runs on a supernode");
+        return Check::skipped(WarningKind::Members.name(), "this check only runs on a supernode");
     }
-    let is_lost = |peer: &&Peer| {
-        peer.realm == PeerRealm::Own && !peer.connected && peer.last_heard_s.is_some_and(|seconds| seconds >= PATIENCE)
-    };
-    let (incompatible, lost): (Vec<_>, Vec<_>) =
-        peers.iter().filter(is_lost).partition(|peer| peer.other_version.is_some());
-    let Some(first) = lost.first() else {
-        return Check::ok(
-            ID,
-            if incompatible.is_empty() { "all are connected" } else { "all with a compatible version are connected" },
-        );
-    };
-    let name = first.name.clone().unwrap_or_else(|| first.node.to_string());
-    let found = match lost.len() {
-        1 => format!("{name} is not connected"),
-        count => format!("{count} nodes are not connected, such as {name}"),
-    };
-    Check::warning(
-        ID,
-        found,
-        format!("start that node, or remove it if it won't come back: `tombolo domain remove {name}`"),
-    )
+    warning(WarningKind::Members, &status.warnings)
 }
 
 fn overload(status: &Status) -> Check {
@@ -282,27 +259,21 @@ mod tests {
     #[test]
     fn supernodes_name_lost_nodes_and_others_where_there_is_none() {
         let status = |role: &str, supernodes: &[Value]| -> Status {
+            let lost = json!({ "kind": "members", "text": "edge is not connected", "remedy": "start it" });
             let status = json!({
                 "id": kernel::NodeId([1; 32]), "role": role, "domain": { "name": "a", "key": "07".repeat(32) }, "issuer": true,
                 "members": 2, "supernodes": supernodes, "partners": 0, "catalogued": 0, "contracts": 0, "intents": 0, "starts": 1,
-                "version": "1", "refusedRequests": 3, "warnings": [], "federations": [],
+                "version": "1", "refusedRequests": 3, "warnings": [lost], "federations": [],
                 "pools": [], "states": {}, "unfinishedJobs": 0, "jobs": [], "kept": 0, "keptBytes": 0, "gpus": [],
             });
             serde_json::from_value(status).unwrap()
         };
-        let peer = |seconds: u64| -> Peer {
-            let peer = json!({
-                "node": kernel::NodeId([2; 32]), "name": "edge", "role": "node", "realm": "own", "addresses": [],
-                "connected": false, "lastHeardS": seconds,
-            });
-            serde_json::from_value(peer).unwrap()
-        };
         let supernode = status("supernode", &[]);
-        assert_eq!(members(&supernode, &[peer(100)]).found, "edge is not connected");
-        assert_eq!(members(&supernode, &[peer(10)]).result, Outcome::Ok);
-        assert_eq!(members(&status("node", &[]), &[peer(100)]).result, Outcome::Warning);
+        assert_eq!(members(&supernode).found, "edge is not connected");
+        assert_eq!(members(&Status { warnings: Vec::new(), ..status("supernode", &[]) }).result, Outcome::Ok);
+        assert_eq!(members(&status("node", &[])).result, Outcome::Warning);
         let other = json!({ "node": kernel::NodeId([3; 32]), "connected": true });
-        assert_eq!(members(&status("node", &[other]), &[peer(100)]).result, Outcome::Skipped);
+        assert_eq!(members(&status("node", &[other])).result, Outcome::Skipped);
         assert_eq!(overload(&supernode).result, Outcome::Warning);
     }
 

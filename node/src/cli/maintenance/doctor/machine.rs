@@ -17,6 +17,8 @@ use crate::cli::{Global, process::settings::Settings, system_node};
 const SLOW: Duration = Duration::from_millis(100);
 /// Open files that a node needs for its connections and those of its workloads.
 const FILES: u64 = 4096;
+/// The disk counts as slow if this many writes in a row are. More would delay `doctor` on a disk that is.
+const SPEED_TRIES: u32 = 3;
 const MIB: u64 = 1 << 20;
 /// The largest ledger to verify here.
 const MAX_LEDGER: u64 = 256 * MIB;
@@ -127,7 +129,13 @@ fn speed(data: &DataDir) -> Check {
         file.sync_all()?;
         Ok(watch.elapsed())
     };
-    let stored = store();
+    // A single slow write only shows that the disk was busy, and would make the warning come and go.
+    let mut stored = store();
+    for _ in 1..SPEED_TRIES {
+        if stored.as_ref().is_ok_and(|time| *time > SLOW) {
+            stored = store();
+        }
+    }
     // If it was not created, the error says so.
     let _ = fs::remove_file(&path);
     match stored {

@@ -7,7 +7,7 @@ use system::clock;
 
 use super::{NOTHING, Table, empty::EmptyTable};
 use crate::{
-    cells::{Cell, duration, intent_state, phase, places_of_kept, problem, short_id, silence, waiting},
+    cells::{Cell, duration, intent_state, none, phase, places_of_kept, problem, short_id, silence, size, waiting},
     cli::output::{job_state, port_address},
     terminal::Narrowing::{Cut, Hide},
 };
@@ -46,7 +46,7 @@ pub(crate) const JOBS: Table<Intent> = Table {
         ("TASKS", |job| job.tasks.as_ref().map(|tasks| tasks.count).cell()),
         ("AGE", age),
         ("ID", |job| short_id(&job.id)),
-        ("RESULTS", |job| job.tasks.as_ref().filter(|tasks| tasks.unfetched).map(|_| "unfetched".to_owned()).cell()),
+        ("RESULTS", results),
         ("STATE", job_state::state),
     ],
     optional: &["USER", "LAB", "RESULTS"],
@@ -54,6 +54,20 @@ pub(crate) const JOBS: Table<Intent> = Table {
     order: in_order,
     ..Table::PLAIN
 };
+
+pub(crate) const FILTERED_JOBS: Table<Intent> =
+    Table { empty: EmptyTable { text: "no job matches these options", ..NOTHING }, ..JOBS };
+
+/// Returns the disk space of a job's results, and whether they have yet to be fetched.
+fn results(job: &Intent) -> String {
+    let Some(tasks) = &job.tasks else { return none() };
+    match (tasks.results_size, tasks.unfetched) {
+        (0, false) => none(),
+        (0, true) => "unfetched".to_owned(),
+        (bytes, false) => size(bytes),
+        (bytes, true) => format!("{}, unfetched", size(bytes)),
+    }
+}
 
 /// Sorts intents by their age, with the line of waiting ones at the end.
 fn in_order(intent: &Intent) -> (u32, Option<Time>) {

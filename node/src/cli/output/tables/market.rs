@@ -78,8 +78,9 @@ pub(crate) const RESERVATIONS: Table<Reservation> = Table {
         ("BUYER", |reservation| short_node_id(&reservation.buyer)),
         ("PURCHASE WITHIN", |reservation| duration(reservation.purchase_within_s)),
         ("STATE", |reservation| reservation.state.cell()),
+        ("REQUEST", |reservation| short_id(&reservation.request)),
     ],
-    narrowings: &[Shorten("RESERVATION"), Hide("FLAVOUR"), Cut("PARTITION", 24)],
+    narrowings: &[Shorten("RESERVATION"), Hide("FLAVOUR"), Hide("REQUEST"), Cut("PARTITION", 24)],
     ..Table::PLAIN
 };
 
@@ -95,12 +96,14 @@ pub(crate) const CONTRACTS: Table<Contract> = Table {
         ("PARTITION", |contract| contract.partition.cell()),
         ("PRICE", |contract| contract.price.cell()),
         ("REASON", |contract| contract.reason.cell()),
+        ("REQUEST", |contract| short_id(&contract.request)),
         ("BACKED BY", |contract| short_id(&contract.backed_by)),
         ("ENDED", |contract| contract.ended.map(|at| local(at).strftime("%b %d %H:%M").to_string()).cell()),
     ],
     narrowings: &[
         Hide("BACKED BY"),
         HideUsual("ENDED", "-"),
+        Hide("REQUEST"),
         Hide("ROLE"),
         Hide("REASON"),
         Cut("PARTITION", 12),

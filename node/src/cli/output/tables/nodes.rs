@@ -1,5 +1,7 @@
 //! The tables of this node, its domain's members, its peers, its tokens and its users.
 
+use std::fmt::Display;
+
 use client::routes;
 use daemon::api::schema::{Member, Peer, Status, Token, User};
 use kernel::{NodeId, Quantity};
@@ -7,15 +9,16 @@ use kernel::{NodeId, Quantity};
 use super::{
     NOTHING, Table,
     empty::{EmptyTable, EntriesAt},
+    lab,
 };
 use crate::{
-    cells::{Cell, ago, connected_count, duration, federation_names, short_node_id, size},
+    cells::{Cell, ago, connected_count, duration, federation_names, short_node_id, short_size, size},
     cli::output::{gpus, guests, pools},
     terminal::Narrowing::{Cut, Hide},
 };
 
 pub(crate) const STATUS: Table<Status> = Table {
-    route: Some(|| routes::status().into()),
+    route: Some(|| routes::status().with_query("lab", true).into()),
     columns: &[
         ("NAME", |status| status.name.cell()),
         ("NODE", |status| status.id.cell()),
@@ -38,7 +41,8 @@ pub(crate) const STATUS: Table<Status> = Table {
         let lending = status.lending.iter().flat_map(guests::summary);
         let own_gpus = status.gpus.iter().enumerate().map(gpus::own);
         let pools = status.pools.iter().flat_map(pools::summary);
-        let lines = own_gpus.chain(pools).chain(lending).chain(kept).chain(jobs(status));
+        let at_lab = status.lab.iter().flat_map(lab::summary);
+        let lines = own_gpus.chain(pools).chain(lending).chain(kept).chain(jobs(status)).chain(at_lab);
         lines.reduce(|above, line| format!("{above}\n{line}"))
     },
     ..Table::PLAIN
@@ -132,14 +136,35 @@ pub(crate) const USERS: Table<User> = Table {
         ("TOKENS", |user| user.tokens.to_string()),
         ("INTENTS", |user| user.intents.to_string()),
         ("CPU", |user| used_of(user.used.0.cpu, user.limit.cpu)),
-        ("MEMORY", |user| used_of(user.used.0.memory, user.limit.memory)),
+        ("MEMORY", |user| used_of(short_size(user.used.0.memory.to_units()), user.limit.memory)),
         ("GPU", |user| used_of(user.used.0.gpu, user.limit.gpu)),
-        ("STORAGE", |user| used_of(user.used.0.storage, user.limit.storage)),
+        ("STORAGE", |user| used_of(short_size(user.used.0.storage.to_units()), user.limit.storage)),
+        ("KEPT", |user| (user.jobs > 0).then_some(user.jobs).cell()),
+        ("UNFETCHED", |user| (!user.results.is_zero()).then(|| short_size(user.results.to_units())).cell()),
     ],
+    optional: &["KEPT", "UNFETCHED"],
     narrowings: &[Hide("TOKENS"), Hide("INTENTS")],
     ..Table::PLAIN
 };
 
-fn used_of(used: Quantity, limit: Option<Quantity>) -> String {
+fn used_of(used: impl Display, limit: Option<Quantity>) -> String {
     limit.map_or_else(|| used.to_string(), |limit| format!("{used} of {limit}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_sum_of_decimal_and_binary_sizes_is_rounded() {
+        let user = json!({
+            "name": "ana", "tokens": 0, "intents": 2, "used": { "cpu": "2", "memory": "1134217728" },
+            "limit": { "memory": "8Gi" }, "jobs": 3, "results": "20Mi",
+        });
+        let lines = USERS.lines(&[serde_json::from_value(user).unwrap()], usize::MAX);
+        let cells: Vec<_> = lines[1].split_whitespace().collect();
+        assert_eq!(cells.join(" "), "ana 0 2 2 1.1Gi of 8Gi 0 0 3 20Mi");
+    }
 }

@@ -19,6 +19,7 @@ use client::{
     },
     submission::{Request, Rerun, SubmitOptions, Submitted},
 };
+use orchestrator::intent::NotifyOn;
 use rear_proto::Selector;
 
 use super::{follow, handover, interrupts::Interrupt, preview, sources::SourceArgs, submit};
@@ -65,6 +66,9 @@ pub(crate) struct RerunArgs {
     /// Keep the job on this node, instead of handing it over to your lab's node
     #[arg(long)]
     here: bool,
+    /// When to send a notification, instead of the recorded choice: end, fail or never
+    #[arg(long, value_name = "WHEN")]
+    notify: Option<NotifyOn>,
     /// The name of the new job [default: the recorded name, followed by -rerun and a number]
     #[arg(long)]
     name: Option<String>,
@@ -97,6 +101,7 @@ pub(super) async fn rerun(global: &Global, args: RerunArgs) -> anyhow::Result<()
         mounts: args.mount,
         packages: args.packages,
         image: args.image,
+        notify: args.notify,
         place: args.place.map(constraints).transpose()?,
     };
     let options = SubmitOptions {

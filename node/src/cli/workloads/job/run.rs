@@ -14,7 +14,7 @@ use client::{
     submission::{Gpus, Job, PackageChoice, Plan, Request, Shell, SubmitOptions, Submitted},
 };
 use kernel::{Digest, Quantity, Span};
-use orchestrator::intent::{DEFAULT_SLOTS, MAX_SLOTS, Out, OutKind, Priority};
+use orchestrator::intent::{DEFAULT_SLOTS, MAX_SLOTS, NotifyOn, Out, OutKind, Priority};
 use rear_proto::{Rate, Selector, tasks::MAX_TASKS};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
@@ -93,6 +93,10 @@ pub(crate) struct RunArgs {
     /// Print only the name of the job, and let it run in the background
     #[arg(short, long)]
     pub(super) detach: bool,
+    /// When the node that manages the job sends a notification: end, fail or never. That node's operator decides where
+    /// it goes [default: the node's setting `notify.jobs`, normally fail]
+    #[arg(long, value_name = "WHEN")]
+    notify: Option<NotifyOn>,
     /// Print what would be sent and the command of the first task, without sending or running anything
     #[arg(long)]
     pub(super) dry_run: bool,
@@ -284,6 +288,7 @@ impl RunArgs {
             priority: self.priority,
             wait: self.wait,
             away: self.away,
+            notify: self.notify,
         })
     }
 

@@ -172,7 +172,7 @@ impl Printed {
         if !global.json() && !intent.phase.is_searching() {
             // Steps of different replicas arrive in any order, so print each when it is first seen.
             let steps = intent.steps.iter().flatten().filter(|_| global.is_verbose());
-            steps.filter(|step| self.steps.insert((*step).clone())).try_for_each(print_step)?;
+            steps.filter(|step| self.steps.insert((*step).clone())).try_for_each(|step| print_step(global, step))?;
             let places = places(&intent.workloads);
             if let Some(offers) = intent.offers.filter(|_| self.places.is_empty() && !places.is_empty()) {
                 terminal::print_line(&format!("found {}", count(offers as usize, "offer")))?;

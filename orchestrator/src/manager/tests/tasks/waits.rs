@@ -43,6 +43,7 @@ fn full_disk_stops_the_job_after_a_day_and_a_retry_returns_to_its_results() {
     batch.finish(0, 1);
     batch.report(0, SlotNews::Transfer(Transfer::LacksSpace));
     assert!(batch.reason().contains("disk is nearly full"));
+    assert!(!batch.reason().contains("this node"), "a lab's member would take it for the laptop");
     batch.pass(25 * 3600);
     assert_eq!((batch.has_ended(), batch.kept()), (true, vec![Keep::Data]));
     let out = batch.harness.restart();

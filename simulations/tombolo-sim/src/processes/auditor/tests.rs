@@ -24,6 +24,7 @@ fn node(name: &str) -> NodeId {
 fn contract(id: &str, buyer: &str, seller: &str, backed_by: Option<&str>) -> Contract {
     let digest = |id: &str| Digest::derive("the bytes", &[id.as_bytes()]);
     Contract {
+        request: None,
         id: ContractId::derive("contract", &[id.as_bytes()]),
         digest: digest(id),
         buyer: node(buyer),
@@ -247,6 +248,7 @@ fn held() -> Reservation {
     let seller = node("b");
     let partition = cores(1);
     Reservation {
+        request: None,
         id: Key([1; 16]),
         flavour: FOUR,
         partition,
