@@ -38,6 +38,8 @@ struct TrackedIntent {
     known: bool,
     /// Whether all its workloads end by themselves.
     is_job: bool,
+    /// Whether its user has all its results, so that it may give way to a new intent.
+    is_fetched: bool,
     due: Option<Time>,
 }
 
@@ -60,7 +62,7 @@ impl Liveness {
     pub(super) fn record_submission(&mut self, world: &World, node: NodeNo, intent: IntentId) {
         let due = world.now() + self.stated_within;
         self.intents
-            .insert(intent, TrackedIntent { node, deleted: false, known: false, is_job: false, due: Some(due) });
+            .insert(intent, TrackedIntent { node, deleted: false, known: false, is_job: false, is_fetched: false, due: Some(due) });
         self.due.insert((due, intent));
     }
 
@@ -134,10 +136,13 @@ impl Liveness {
     fn check_intent(&mut self, world: &World, intent: IntentId) -> Checked {
         let Some(tracked) = self.intents.get_mut(&intent) else { return Ok(()) };
         let phase = world.managers(tracked.node).and_then(|managers| managers.orchestrator.phase(&intent));
-        if phase.is_none() && tracked.known && !tracked.deleted {
+        if phase.is_none() && tracked.known && !tracked.deleted && !tracked.is_fetched {
             return failed("liveness", tracked.node, format!("intent {intent} was lost without being deleted"));
         }
         tracked.known |= phase.is_some();
+        let ended = world.managers(tracked.node).filter(|_| phase.is_some_and(Phase::has_ended));
+        let tasks = ended.and_then(|managers| managers.orchestrator.tasks(&intent));
+        tracked.is_fetched = tasks.is_some_and(|tasks| !tasks.is_unfetched);
         let now = world.now();
         let within = if tracked.deleted { DELETED_WITHIN } else { self.stated_within };
         // The time of a job only counts once its earlier jobs have succeeded.

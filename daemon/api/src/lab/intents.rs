@@ -119,7 +119,8 @@ pub(crate) async fn status(state: State) -> Answer<Lab> {
 
 /// Fails unless the lab's node takes new jobs now.
 async fn ask_for_acceptance(state: &State, lab: &LabNode) -> Result<(), LabError> {
-    let asked = timeout(LIST_TIMEOUT, lab.get(state, "/v1/lab")).await;
+    // A list that takes too long on a slow link is no reason to keep a job here.
+    let (_, asked) = tokio::join!(refresh(state, lab), timeout(LIST_TIMEOUT, lab.get(state, "/v1/lab")));
     asked.map_err(|elapsed| lab.unreachable(elapsed))?.map(drop)
 }
 
