@@ -148,7 +148,7 @@ pub enum Effect {
 /// What the results of jobs take on this node's disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResultSizes {
-    /// The free bytes of that disk.
+    /// The bytes that further results may take on that disk.
     pub free: u64,
     /// The bytes of each job whose results may have changed.
     pub jobs: Vec<(IntentId, u64)>,

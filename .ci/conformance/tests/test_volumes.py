@@ -125,10 +125,10 @@ def test_a_deleted_file_of_the_image_does_not_return(mira):
 
 def test_a_submitted_folder_is_a_writable_copy(mira):
     mira.write("site/pages/first", "mine\n")
-    mira.submit("services: {main: {image: @tools, volumes: [./site:/site]}}")
-    mira.sh("main", "echo added >>/site/pages/first")
+    mira.submit("services: {main: {image: @tools, volumes: [./site:/www]}}")
+    mira.sh("main", "echo added >>/www/pages/first")
     mira.restart("main")
-    assert mira.sh("main", "cat /site/pages/first") == "mine\nadded"
+    assert mira.sh("main", "cat /www/pages/first") == "mine\nadded"
 
 
 def test_a_writable_copy_keeps_its_owner_and_its_permissions(mira):
@@ -136,9 +136,9 @@ def test_a_writable_copy_keeps_its_owner_and_its_permissions(mira):
     for path, mode in [("site", 0o750), ("site/keys", 0o700), ("site/keys/id", 0o600)]:
         (mira.folder / path).chmod(mode)
         os.chown(mira.folder / path, 1000, 100)
-    mira.submit("services: {main: {image: @tools, volumes: [./site:/site]}}")
+    mira.submit("services: {main: {image: @tools, volumes: [./site:/www]}}")
     mira.restart("main")
-    seen = mira.sh("main", "stat -c %a:%u:%g /site /site/keys /site/keys/id; ls -A /site")
+    seen = mira.sh("main", "stat -c %a:%u:%g /www /www/keys /www/keys/id; ls -A /www")
     assert seen.split() == ["750:1000:100", "700:1000:100", "600:1000:100", "keys"]
 
 

@@ -55,7 +55,8 @@ impl Jobs {
 
                 let begun = Stopwatch::start();
                 let folder = self.0.parts.folder.clone();
-                if let Ok(Some(sizes)) = spawn_blocking(move || measure(&folder, jobs)).await {
+                let floor = self.0.parts.floor;
+                if let Ok(Some(sizes)) = spawn_blocking(move || measure(&folder, floor, jobs)).await {
                     self.0.parts.agent.report(Command::MeasureResults(sizes)).await;
                 }
                 sleep(begun.elapsed() * PAUSE_FACTOR).await;
@@ -65,10 +66,10 @@ impl Jobs {
 }
 
 /// Returns `None` before the first job has created the folder.
-fn measure(folder: &Path, jobs: BTreeSet<IntentId>) -> Option<ResultSizes> {
+fn measure(folder: &Path, floor: u64, jobs: BTreeSet<IntentId>) -> Option<ResultSizes> {
     let jobs = jobs.into_iter().map(|job| (job, size_of(&folder.join(job.to_string())))).collect();
     let disk = rustix::fs::statvfs(folder).ok()?;
-    Some(ResultSizes { free: disk.f_bavail.saturating_mul(disk.f_frsize), jobs })
+    Some(ResultSizes { free: disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(floor), jobs })
 }
 
 fn size_of(folder: &Path) -> u64 {

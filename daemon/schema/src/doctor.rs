@@ -26,6 +26,9 @@ pub struct Check {
     /// How to fix the problem, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
+    /// The ids of the nodes that have the problem; left out if it concerns no other nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<kernel::NodeId>,
 }
 
 /// The result of a check.
@@ -45,7 +48,7 @@ pub enum Outcome {
 impl Check {
     /// There is no problem.
     pub fn ok(id: &'static str, found: impl Into<String>) -> Self {
-        Self { id: id.into(), result: Outcome::Ok, found: found.into(), remedy: None }
+        Self { id: id.into(), result: Outcome::Ok, found: found.into(), remedy: None, nodes: Vec::new() }
     }
 
     /// The check was impossible or needless.

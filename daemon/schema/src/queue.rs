@@ -22,7 +22,8 @@ pub struct QueueEntry {
     pub own: bool,
     /// The member or partner that manages the work; `null` if the node with the queue does.
     pub managed_by: Option<String>,
-    /// The same values as an intent's `state`, but a job is `running` while any of its tasks runs.
+    /// The same values as an intent's `state`, but a job is `running` while any of its tasks runs, and `blocked` if it
+    /// can't start until its user retries an earlier job.
     pub state: Condition,
     /// The position in the queue; `null` unless the work is waiting there for capacity.
     pub position: Option<Position>,

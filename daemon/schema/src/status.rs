@@ -180,6 +180,9 @@ pub struct Warning {
     /// The intents that are mentioned in the warning; left out if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub intents: Vec<NamedIntent>,
+    /// The servers that aren't connected, in a warning about them; left out otherwise.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<NodeId>,
 }
 
 /// An intent that is mentioned in a warning.
@@ -201,7 +204,7 @@ impl Warning {
 impl From<federation::Warning> for Warning {
     fn from(warning: federation::Warning) -> Self {
         let federation::Warning { kind, text, remedy } = warning;
-        Self { kind: kind.name().into(), text, remedy, intents: Vec::new() }
+        Self { kind: kind.name().into(), text, remedy, intents: Vec::new(), nodes: Vec::new() }
     }
 }
 

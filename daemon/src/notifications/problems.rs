@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use daemon_schema::{Check, Outcome};
+use federation::WarningKind;
 use kernel::Span;
 use system::clock;
 
@@ -21,7 +22,7 @@ type Problems = BTreeMap<String, Check>;
 
 #[derive(Debug, PartialEq, Eq)]
 enum Change {
-    /// Also for a warning that has become a failure.
+    /// Also for a warning that has become a failure, and for a problem that concerns another node.
     Appeared(Check),
     Resolved(Check),
 }
@@ -63,7 +64,8 @@ async fn round(api: &daemon_api::State, pause: Span) -> Problems {
 
 fn problems(checks: Vec<Check>) -> Problems {
     let mut found = Problems::new();
-    for check in checks {
+    // In a busy lab, jobs wait all the time.
+    for check in checks.into_iter().filter(|check| *check.id != *WarningKind::Intents.name()) {
         if is_worse(&check, found.get(&*check.id)) {
             found.insert(check.id.to_string(), check);
         }
@@ -73,10 +75,11 @@ fn problems(checks: Vec<Check>) -> Problems {
 
 /// Returns whether a check has found something worse than the `known` problem of the same name.
 fn is_worse(check: &Check, known: Option<&Check>) -> bool {
+    let has_spread = |known: &Check| check.nodes.iter().any(|node| !known.nodes.contains(node));
     match check.result {
         Outcome::Ok | Outcome::Skipped => false,
-        Outcome::Warning => known.is_none(),
-        Outcome::Failed => known.is_none_or(|known| known.result != Outcome::Failed),
+        Outcome::Warning => known.is_none_or(has_spread),
+        Outcome::Failed => known.is_none_or(|known| known.result != Outcome::Failed || has_spread(known)),
     }
 }
 
@@ -135,6 +138,23 @@ mod tests {
         let worse = problems(vec![low("1 MiB"), full.clone(), low("1 MiB")]);
         assert_eq!(changes(&announced, &worse, &worse), [Change::Appeared(full)]);
         assert!(changes(&worse, &announced, &announced).is_empty());
+    }
+
+    #[test]
+    fn each_further_lost_server_is_announced() {
+        let lost = |numbers: &[u8]| Check {
+            nodes: numbers.iter().map(|number| kernel::NodeId([*number; 32])).collect(),
+            ..Check::warning("members", "not connected", "start them")
+        };
+        let one = only(lost(&[1]));
+        let two = only(lost(&[1, 2]));
+        assert_eq!(changes(&one, &two, &two), [Change::Appeared(lost(&[1, 2]))]);
+        assert!(changes(&two, &one, &one).is_empty());
+    }
+
+    #[test]
+    fn a_queue_is_no_problem() {
+        assert!(only(Check::warning(WarningKind::Intents.name(), "waiting for capacity", "wait")).is_empty());
     }
 
     #[test]

@@ -114,6 +114,7 @@ fn of_intent(managers: &Managers, names: &Names<'_>, id: IntentId, caller: Optio
     // An intent has the condition of its most urgent replica, and a sweep usually has a slot that waits.
     let only_wants_more = running_tasks > Some(0) && matches!(condition, Condition::Waiting | Condition::Starting);
     let condition = if only_wants_more { Condition::Running } else { condition };
+    let is_blocked = tasks.as_ref().is_some_and(|tasks| tasks.blocked.is_some());
     // A job's default name comes from its command.
     let may_see_name = caller.is_none() || caller == intent.user;
     Some(QueueEntry {
@@ -122,7 +123,7 @@ fn of_intent(managers: &Managers, names: &Names<'_>, id: IntentId, caller: Optio
         user: intent.user.or(managers.federation.rosters().node_user()),
         own: caller == intent.user,
         managed_by: None,
-        state: condition.into(),
+        state: if is_blocked { daemon_schema::Condition::from_name("blocked") } else { condition.into() },
         position: None,
         running_tasks,
         waiting_tasks: unfinished_tasks.zip(running_tasks).map(|(all, running)| all.saturating_sub(running)),

@@ -58,13 +58,16 @@ fn is_overdue(silence: Option<Span>, uptime: Span, was_away: bool) -> bool {
 
 /// Returns a warning that names all these lost servers.
 pub(crate) fn warning(lost: impl Iterator<Item = MemberView>) -> Option<Warning> {
-    let mut names: Vec<_> = lost.map(|member| member.name.unwrap_or_else(|| member.node.to_string())).collect();
-    names.sort();
-    let (text, remedy) = match &names[..] {
+    let mut servers: Vec<_> =
+        lost.map(|member| (member.name.unwrap_or_else(|| member.node.to_string()), member.node)).collect();
+    servers.sort();
+    let names: Vec<_> = servers.iter().map(|(name, _)| name.as_str()).collect();
+    let (text, remedy) = match &servers[..] {
         [] => return None,
-        [name] => (
+        // Several nodes may have the same name.
+        [(name, node)] => (
             format!("{name} is not connected"),
-            format!("start that node, or remove it if it won't come back: `tombolo domain remove {name}`"),
+            format!("start that node, or remove it if it won't come back: `tombolo domain remove {node}`"),
         ),
         _ => (
             format!("{} nodes are not connected: {}", names.len(), names.join(", ")),

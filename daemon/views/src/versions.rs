@@ -75,7 +75,13 @@ fn deadline(intents: &[StrandedIntent], place: &str) -> Option<String> {
 }
 
 pub(crate) fn warning(peer: &IncompatiblePeer) -> Warning {
-    Warning { kind: "version".into(), text: peer.text.clone(), remedy: peer.remedy.clone(), intents: Vec::new() }
+    Warning {
+        kind: "version".into(),
+        text: peer.text.clone(),
+        remedy: peer.remedy.clone(),
+        intents: Vec::new(),
+        nodes: Vec::new(),
+    }
 }
 
 /// Adds their versions to the supernodes of partners.

@@ -176,7 +176,7 @@ fn partners(managers: &Managers, now: Time, is_incompatible: impl Fn(&NodeId) ->
     ))
 }
 
-/// Returns a warning for the API, with the intents that it names.
+/// Returns a warning for the API, with the intents or the servers that it names.
 pub fn with_intents(managers: &Managers, now: Time, warning: Warning) -> schema::Warning {
     let ids: Vec<_> = match warning.kind {
         WarningKind::Intents => long_waiting(managers, now).map(|(id, _)| id).collect(),
@@ -185,7 +185,9 @@ pub fn with_intents(managers: &Managers, now: Time, warning: Warning) -> schema:
         _ => Vec::new(),
     };
     let named = ids.into_iter().take(MAX_NAMES).map(|id| schema::NamedIntent { id, name: name(managers, &id) });
-    schema::Warning { intents: named.collect(), ..warning.into() }
+    let lost = if warning.kind == WarningKind::Members { crate::servers::lost(managers, now) } else { Vec::new() };
+    let nodes = lost.into_iter().map(|server| server.node).collect();
+    schema::Warning { intents: named.collect(), nodes, ..warning.into() }
 }
 
 fn name(managers: &Managers, intent: &IntentId) -> String {

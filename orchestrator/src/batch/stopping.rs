@@ -25,13 +25,15 @@ use crate::{
 /// How long a stopping job waits for a connected worker that makes no progress: enough to pack a very large result.
 const CONNECTED_TIMEOUT: Span = Span::secs(600);
 
-/// How long a stopping job waits for a slot without a connected worker: enough for a restart of either node.
+/// How long a stopping job waits for a slot that can't deliver its results: enough for a restart of either node.
 const CONTACT_TIMEOUT: Span = Span::secs(60);
 
 impl Slot {
     /// Returns how long a stopping job waits for this slot to make progress.
     const fn stop_timeout(&self) -> Span {
-        if self.connection.is_some() { CONNECTED_TIMEOUT } else { CONTACT_TIMEOUT }
+        // A slot that waits for space on this node's disk would keep its cores from others.
+        let can_deliver = self.connection.is_some() && !matches!(self.transfer, Transfer::LacksSpace);
+        if can_deliver { CONNECTED_TIMEOUT } else { CONTACT_TIMEOUT }
     }
 
     /// Returns whether the slot's worker is known to have no task and no result left.

@@ -236,7 +236,7 @@ impl Manager {
 
     fn retry(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, repair: Repair) -> Result<(), Refusal> {
         if let Some(state) = self.known_intent(&id) {
-            self.check_results_share(state.intent().user)?;
+            self.check_share_for_retry(state)?;
         }
         // New files need the results of the earlier jobs again.
         if let Some(state) = self.known_intent(&id)

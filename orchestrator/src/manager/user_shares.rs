@@ -17,6 +17,8 @@ use crate::{
 
 /// A user leaves one part in so many of the room, as in the library by default.
 const PARTS: u64 = 5;
+/// The least share of the disk. A user with fewer results hasn't filled it, so that user's jobs wait for space instead of stopping.
+const LEAST_RESULTS: u64 = 64 << 20;
 
 /// What a user keeps at this node that doesn't expire.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,21 +49,26 @@ impl Manager {
             );
             return Err(Refusal::new(Code::QuotaExceeded, text));
         }
-        if intent.job().is_some() { self.check_results_share(intent.user) } else { Ok(()) }
+        if intent.job().is_some() { self.check_results_share(user, 0) } else { Ok(()) }
     }
 
-    /// Refuses further tasks of a user whose unfetched results exceed the user's share of the disk.
-    pub(super) fn check_results_share(&self, user: Option<UserName>) -> Result<(), Refusal> {
-        let Some(user) = user else { return Ok(()) };
-        let unfetched = self.stored_by(user).results;
+    /// Refuses to retry a job if its results, which then count again, would exceed its user's share.
+    pub(super) fn check_share_for_retry(&self, job: &IntentState) -> Result<(), Refusal> {
+        let Some(user) = job.intent().user else { return Ok(()) };
+        self.check_results_share(user, if job.is_dispensable() { results_size(job) } else { 0 })
+    }
+
+    /// Refuses further tasks of a user whose needed results, with `added` bytes, exceed the user's share of the disk.
+    fn check_results_share(&self, user: UserName, added: u64) -> Result<(), Refusal> {
+        let needed = self.stored_by(user).results.saturating_add(added);
         let share = self.results_share(user);
-        if unfetched <= share {
+        if needed <= share {
             return Ok(());
         }
         let text = format!(
-            "your unfetched results take {}, but your share of the disk that stores them is {}: fetch or delete jobs \
-             that `tombolo job list` shows, or ask the operator to free some space",
-            readable_size(unfetched),
+            "the results of your unfinished and unfetched jobs take {}, but the disk that stores them only has {} for \
+             you: fetch or delete your other jobs, or ask the operator to free some space",
+            readable_size(needed),
             readable_size(share)
         );
         Err(Refusal::new(Code::QuotaExceeded, text))
@@ -85,7 +92,7 @@ impl Manager {
         }
 
         for user in BTreeSet::from_iter(grown.iter().map(|(user, _)| *user)) {
-            let refusal = self.check_results_share(Some(user)).err();
+            let refusal = self.check_results_share(user, 0).err();
             for id in self.fetched_beyond_share(user) {
                 self.with(cx, id, |state, cx| state.delete(cx, false));
             }
@@ -121,7 +128,7 @@ impl Manager {
     /// Returns the most bytes that a user's results may take.
     fn results_share(&self, user: UserName) -> u64 {
         let own: u64 = self.intents_of(user).map(results_size).sum();
-        self.free_for_results.map_or(u64::MAX, |free| share_of(free.saturating_add(own)))
+        self.free_for_results.map_or(u64::MAX, |free| share_of(free.saturating_add(own)).max(LEAST_RESULTS))
     }
 
     fn intents_of(&self, user: UserName) -> impl Iterator<Item = &IntentState> {

@@ -61,8 +61,10 @@ impl Liveness {
 
     pub(super) fn record_submission(&mut self, world: &World, node: NodeNo, intent: IntentId) {
         let due = world.now() + self.stated_within;
-        self.intents
-            .insert(intent, TrackedIntent { node, deleted: false, known: false, is_job: false, is_fetched: false, due: Some(due) });
+        self.intents.insert(
+            intent,
+            TrackedIntent { node, deleted: false, known: false, is_job: false, is_fetched: false, due: Some(due) },
+        );
         self.due.insert((due, intent));
     }
 

@@ -138,9 +138,9 @@ fn a_user_who_never_fetches_leaves_room_for_the_jobs_of_others() {
 fn results_beyond_a_share_displace_fetched_jobs_and_then_stop_their_user() {
     let mut world = lab(1, 4096);
     let submission = |number, intent| Command::Submit { id: id(number), intent, contract: None };
-    let measure = |free, jobs: &[(u64, u64)]| {
-        let jobs = jobs.iter().map(|(number, bytes)| (id(*number), *bytes)).collect();
-        Command::MeasureResults(ResultSizes { free, jobs })
+    let measure = |free_mib: u64, jobs: &[(u64, u64)]| {
+        let jobs = jobs.iter().map(|(number, mib)| (id(*number), mib << 20)).collect();
+        Command::MeasureResults(ResultSizes { free: free_mib << 20, jobs })
     };
     let tasks = |world: &World, number| world.managers_of(LAB).orchestrator.tasks(&id(number));
     run(&mut world, submission(0, job_of("ana")));
@@ -150,7 +150,7 @@ fn results_beyond_a_share_displace_fetched_jobs_and_then_stop_their_user() {
     run(&mut world, submission(1, orchestrator::Intent { user: "ana".parse().ok(), ..sweep }));
 
     run(&mut world, measure(300, &[(0, 300), (1, 400)]));
-    assert_eq!(tasks(&world, 0).map(|tasks| tasks.results_size), Some(300));
+    assert_eq!(tasks(&world, 0).map(|tasks| tasks.results_size), Some(300 << 20));
     run(&mut world, measure(100, &[(1, 600)]));
     world.run(Span::secs(30));
     assert_eq!(tasks(&world, 0), None);
@@ -161,7 +161,11 @@ fn results_beyond_a_share_displace_fetched_jobs_and_then_stop_their_user() {
     assert!(tasks(&world, 1).unwrap().is_unfetched);
     assert_eq!(run(&mut world, submission(2, job_of("ana"))), Some(Err(Code::QuotaExceeded)));
     assert_eq!(run(&mut world, submission(3, job_of("ben"))), Some(Ok(())));
+    run(&mut world, Command::Control(id(1), UserCommand::NoteFetched.into()));
+    let retry = || Command::Control(id(1), UserCommand::RetryTasks(Box::default()).into());
+    assert_eq!(run(&mut world, retry()), Some(Err(Code::QuotaExceeded)));
     run(&mut world, measure(1000, &[]));
+    assert_eq!(run(&mut world, retry()), Some(Ok(())));
     assert_eq!(run(&mut world, submission(2, job_of("ana"))), Some(Ok(())));
 }
 

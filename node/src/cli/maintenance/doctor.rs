@@ -88,7 +88,7 @@ pub(crate) async fn doctor(global: &Global, args: &DoctorArgs) -> anyhow::Result
 }
 
 fn print(check: &Check) -> std::io::Result<()> {
-    let Check { id, result, found, remedy } = check;
+    let Check { id, result, found, remedy, .. } = check;
     let (style, word) = match result {
         Outcome::Ok => (GOOD, "ok"),
         Outcome::Warning => (BAD, "warning"),

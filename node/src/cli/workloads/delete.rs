@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::Args;
 use client::{
     Client,
@@ -68,8 +68,15 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     // A mistake in one name must not leave the others half deleted.
     let mut ids = Vec::new();
     let mut earlier = BTreeMap::new();
+    let mut intents = Vec::new();
     for name in &names {
-        let Intent { id, tasks, .. } = client.read(routes::intent(name)).await?;
+        intents.push(client.read(routes::intent(name)).await?);
+    }
+    if let Some((job, later)) = first_awaited(&intents) {
+        let name = &job.name;
+        bail!("job '{later}' is waiting for the results of '{name}': delete or stop '{later}' first");
+    }
+    for Intent { id, tasks, .. } in intents {
         ids.extend((!ids.contains(&id)).then_some(id));
         earlier.insert(id, tasks.map(|tasks| tasks.after).unwrap_or_default());
     }
@@ -114,6 +121,11 @@ async fn choose(global: &Global, client: &Client, args: &DeleteArgs) -> anyhow::
         let has_data_to_delete = args.delete_data && !intent.kept.is_empty();
         args.filter.matches(intent) && (!is_deleted(intent) || has_data_to_delete)
     });
+    while let Some((job, later)) = first_awaited(&intents) {
+        terminal::eprint_line(&format!("{} stays, because {later} is waiting for its results", full_name(job)));
+        let id = job.id;
+        intents.retain(|intent| intent.id != id);
+    }
     if intents.is_empty() {
         terminal::eprint_line("no workload matches these options");
         return Ok(Vec::new());
@@ -132,6 +144,15 @@ async fn choose(global: &Global, client: &Client, args: &DeleteArgs) -> anyhow::
         ensure!(has_agreed, "nothing was deleted");
     }
     Ok(intents.iter().map(|intent| intent.id.to_string()).collect())
+}
+
+/// Returns one of these jobs that can't be deleted, with the name of the job outside of them that waits for it.
+fn first_awaited(intents: &[Intent]) -> Option<(&Intent, &str)> {
+    intents.iter().find_map(|job| {
+        let later = job.tasks.as_ref()?.awaited_by.as_deref()?;
+        let is_later = |other: &Intent| other.name == later && other.user == job.user && !other.phase.has_ended();
+        (!intents.iter().any(is_later)).then_some((job, later))
+    })
 }
 
 fn may_ask() -> bool {

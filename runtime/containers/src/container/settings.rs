@@ -46,8 +46,9 @@ const NO_NEW_PRIVILEGES: &str = "no-new-privileges";
 /// Most processes and threads of a container, for each of its cores and in all. Servers of models start several for each core.
 const PROCESSES_PER_CORE: u64 = 1024;
 const MAX_PROCESSES: u64 = 16_384;
-/// Size at which the engine drops the oldest lines of a container's log: the driver has its own copy.
-const ENGINE_LOG: &str = "4m";
+/// Size at which the engine drops a container's log, of which the driver has its own copy. Podman then also drops the lines that the
+/// driver has yet to read, so this holds the longest log that the driver keeps, with the engine's 70 bytes for each line.
+const ENGINE_LOG: &str = "16m";
 /// Bytes by which the quota of a container's layer exceeds the pod's limit, so that a measurement can still name that limit.
 const QUOTA_MARGIN: u64 = 16 << 20;
 /// Most processes and threads of the program that serves a namespace.

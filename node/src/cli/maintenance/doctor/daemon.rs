@@ -121,7 +121,7 @@ fn warning(kind: WarningKind, warnings: &[Warning]) -> Check {
     let id = kind.name();
     match warnings.iter().find(|warning| warning.is(kind)) {
         Some(Warning { text, remedy, .. }) if kind.stops_work() => Check::failed(id, text, remedy),
-        Some(Warning { text, remedy, .. }) => Check::warning(id, text, remedy),
+        Some(Warning { text, remedy, nodes, .. }) => Check { nodes: nodes.clone(), ..Check::warning(id, text, remedy) },
         None => Check::ok(id, "no problem"),
     }
 }
