@@ -163,7 +163,9 @@ def test_files_outside_of_volumes_survive_an_exit(mira):
 
 
 def test_a_log_has_all_of_many_short_lines(mira):
-    mira.submit("services: {main: {image: @tools, command: [seq, '100000']}}", wait=False)
+    # A busy containerd drops what is still in a container's pipes two seconds after its exit, also for `kubectl logs`.
+    command = "seq 100000; yes $(seq -s - 50) | head -n 2000"
+    mira.submit(f"services: {{main: {{image: @tools, command: [sh, -c, '{command}']}}}}", wait=False)
     mira("wait", "app")
     # A provider may add lines of its own.
     numbers = [line for line in mira("logs", "app").splitlines() if line.isdigit()]
