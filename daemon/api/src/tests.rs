@@ -23,7 +23,7 @@ const READ: &str = "
     GET    /metrics /v1/status /v1/peers /v1/map /v1/history /v1/lending /v1/hosted /v1/virtual-nodes /v1/events
     GET    /v1/intents /v1/intents/{id} /v1/intents/{id}/explain /v1/intents/{id}/events /v1/intents/{id}/usage
     GET    /v1/intents/{id}/gpus /v1/intents/{id}/scale /v1/intents/{id}/services /v1/intents/{id}/consequences
-    GET    /v1/queue /v1/usage /v1/receipts /v1/pools /v1/lab
+    GET    /v1/queue /v1/usage /v1/receipts /v1/pools /v1/lab /v1/lab/jobs
     GET    /v1/volumes /v1/hosted/volumes /v1/hosted/data /v1/backups /v1/backups/{name}
     GET    /v1/flavours /v1/candidates /v1/reservations /v1/contracts /v1/allocations /v1/routers /v1/ratings
     GET    /v1/domain /v1/domain/members /v1/domain/names /v1/users /v1/ps /v1/loans /v1/evictions

@@ -20,6 +20,10 @@ use crate::pod::Workload;
 
 /// How long the output of an ended container may still arrive.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time to read the whole log of an ended container. Podman takes several seconds for a long one.
+const WHOLE_LOG_TIMEOUT: Duration = Duration::from_secs(30);
+/// The most entries that wait for one check of their container.
+const MAX_UNCONFIRMED: usize = 4096;
 /// Pause before the output is read again from an engine that has closed the stream.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -88,7 +92,7 @@ impl Engine {
             };
             let mut position = saved_start(&folder, name).await;
             let copying = copy_new(self.read_log(name, Extent::Stored), &mut position, write);
-            let _ = timeout(LAST_LINES_TIMEOUT, copying).await;
+            let _ = timeout(WHOLE_LOG_TIMEOUT, copying).await;
         }
     }
 
@@ -103,8 +107,22 @@ impl Engine {
     fn read_log(&self, name: &str, extent: Extent) -> impl Stream<Item = LogOutput> {
         let options = LogsOptionsBuilder::default().stdout(true).stderr(true).timestamps(true);
         let options = options.follow(extent == Extent::StoredAndFuture).build();
-        self.docker.logs(name, Some(options)).scan((), |(), entry| future::ready(entry.ok()))
+        let log = self.docker.logs(name, Some(options)).scan((), |(), entry| future::ready(entry.ok()));
+        // Once a container has exited, Podman 4 drops random lines from the streams that follow its log.
+        if extent == Extent::StoredAndFuture && !self.profile().is_docker {
+            return while_running(log, move || self.runs(name)).left_stream();
+        }
+        log.right_stream()
     }
+}
+
+/// Passes on the entries that have arrived before their container has exited.
+fn while_running<F: Future<Output = bool>>(
+    log: impl Stream<Item = LogOutput>,
+    runs: impl Fn() -> F,
+) -> impl Stream<Item = LogOutput> {
+    let batches = log.ready_chunks(MAX_UNCONFIRMED).take_while(move |_| runs());
+    batches.flat_map(futures::stream::iter)
 }
 
 fn start_file(folder: &Path, name: &str) -> PathBuf {
@@ -141,7 +159,7 @@ async fn follow<S: Stream<Item = LogOutput>>(
         () = ended.cancelled().then(|()| sleep(LAST_LINES_TIMEOUT)) => {}
     }
     // A stream that was closed early looks like a complete one.
-    let _ = timeout(LAST_LINES_TIMEOUT, copy_new(open(Extent::Stored), &mut position, &mut write)).await;
+    let _ = timeout(WHOLE_LOG_TIMEOUT, copy_new(open(Extent::Stored), &mut position, &mut write)).await;
 }
 
 /// Reads a log from its beginning, and passes on the entries after `position`.
@@ -187,6 +205,19 @@ mod tests {
         };
         follow(open, LogPosition::default(), &ended, |_, text, _| copied.extend_from_slice(text)).await;
         assert_eq!(copied, b"123456");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stream_with_gaps_after_the_exit_is_replaced_by_the_stored_log() {
+        let ended = CancellationToken::new();
+        ended.cancel();
+        let mut copied = Vec::new();
+        let open = |extent| match extent {
+            Extent::StoredAndFuture => while_running(log(4).skip(2), || future::ready(false)).left_stream(),
+            Extent::Stored => log(4).right_stream(),
+        };
+        follow(open, LogPosition::default(), &ended, |_, text, _| copied.extend_from_slice(text)).await;
+        assert_eq!(copied, b"1234");
     }
 
     #[tokio::test(start_paused = true)]
