@@ -32,7 +32,11 @@ fn run(world: &mut World, command: Command) -> Option<Result<(), Code>> {
 /// Strikes the lab's node in some rounds, and waits until it runs again.
 fn strike(world: &mut World, rng: &mut Rng, round: u64) {
     match rng.below(10) {
-        _ if round == ROUNDS / 3 => world.engine().back_up(LAB),
+        _ if round == ROUNDS / 3 => {
+            // The auditor would miss the tasks that a running job had finished after the backup.
+            world.run(Span::secs(60));
+            world.engine().back_up(LAB);
+        }
         _ if round == ROUNDS / 2 => restore(world),
         0 => world.crash(LAB, CrashKind::Unseen),
         1 => world.cut(LAB, SERVER, Span::secs(3)),
