@@ -125,10 +125,12 @@ async fn a_lab_starts_with_its_members_jobs() {
         opens_whole(name, LAB_STOPPED).await;
     }
     let dir = copy_of("lab-member");
-    let (_node, api) = start(&DataDir::new(dir.path()), LAB_STOPPED).await;
-    let jobs: Vec<api::schema::Intent> = serde_json::from_value(get(api, "/v1/intents").await).unwrap();
-    let at_lab = jobs.iter().filter(|job| job.lab.is_some()).map(|job| job.name.as_str());
-    assert_eq!(std::collections::BTreeSet::from_iter(at_lab), ["report", "sweep", "train"].into());
+    let (node, _) = start(&DataDir::new(dir.path()), LAB_STOPPED).await;
+    let copies = node.agent_handle.read(|managers, _| Vec::from_iter(managers.handover.jobs().cloned())).await.unwrap();
+    let jobs = copies.iter().map(|job| serde_json::from_str::<api::schema::Intent>(&job.entry).unwrap());
+    let mut names: Vec<_> = jobs.map(|job| job.name).collect();
+    names.sort();
+    assert_eq!(names, ["report", "sweep", "train"]);
 }
 
 #[tokio::test]
