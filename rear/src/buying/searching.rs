@@ -170,12 +170,19 @@ impl Buyer {
         search.rounds += 1;
         search.has_tried = false;
 
+        // A supernode may list only its best offer, which would then hide the others for as long as this replica avoids it.
+        // The first discovery still refreshes that offer, in case there is no other.
+        let mut exclude = search.excluded();
+        if let Some(origin) = request.origin.filter(|_| search.rounds > 1) {
+            exclude.extend(self.sellers.avoided_by(&origin));
+        }
+
         let discovery = ToDiscovery::Discover {
             request: id,
             selector: search.selector.clone(),
             ceiling: search.ceiling,
             k: self.config.candidates,
-            exclude: search.excluded(),
+            exclude,
             with_data: search.data.map(|data| data.origin),
             standby: search.options.stands_by,
             trace: request.trace,

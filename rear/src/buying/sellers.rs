@@ -122,6 +122,10 @@ impl Sellers {
         self.avoided.get(origin).is_some_and(|avoided| avoided.contains(&(seller, flavour)))
     }
 
+    pub(super) fn avoided_by(&self, origin: &Key) -> impl Iterator<Item = FlavourId> {
+        self.avoided.get(origin).into_iter().flatten().map(|(_, flavour)| *flavour)
+    }
+
     /// Gives the offers that a replica avoids another chance; returns whether there are any.
     pub(super) fn stop_avoiding(&mut self, origin: &Key) -> bool {
         self.avoided.remove(origin).is_some()
