@@ -1,6 +1,6 @@
 """Writes the folder that is sent to the provider.
 
-Inputs travel under numbers, and results in one archive. That way, `tombolo job run` never sees a name that it could
+Inputs travel under digests, and results in one archive. That way, `tombolo job run` never sees a name that it could
 take for a pattern or a placeholder, or leave out as hidden.
 
 If the working folder can't have its usual path, the step sees this folder as `..`. The prefix `smk-` leaves common

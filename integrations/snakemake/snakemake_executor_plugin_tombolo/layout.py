@@ -2,10 +2,10 @@
 
 import shutil
 from collections.abc import Iterator
-from itertools import count
 from pathlib import Path
 from shlex import quote
 
+from .files import Files
 from .locations import Locations, Place
 
 # The folder in which Tombolo starts a job, with the files of the bundle.
@@ -15,16 +15,14 @@ BUNDLE = "/job/work"
 def write(bundle: Path, locations: Locations, leftovers: set[Path]) -> str:
     """Adds the files to the bundle. Returns commands that unpack them, and then enter the working folder."""
     shutil.copy(Path(__file__).with_name("layout.sh"), bundle)
-    (bundle / "smk-files").mkdir()
     return "\n".join([". ./layout.sh", *Layout(bundle, locations).commands(leftovers)])
 
 
 class Layout:
     def __init__(self, bundle: Path, locations: Locations) -> None:
-        self.bundle = bundle
+        self.files = Files(bundle)
         self.locations = locations
         self.numbers = {area: number for number, area in enumerate(locations.areas)}
-        self.file_numbers = count()
 
     def commands(self, leftovers: set[Path]) -> Iterator[str]:
         locations, old_files = self.locations, {it.resolve() for it in leftovers}
@@ -35,7 +33,7 @@ class Layout:
         yield from (f"missing {self.word(it.absolute())}" for it in sorted(locations.flattened))
         for place, file in locations.files.items():
             # The original must survive an interruption, and gzip refuses to work on hard links.
-            yield f"cp -p {self.send(file)} {self.word(place)}"
+            yield f"cp -p {self.files.add(file)} {self.word(place)}"
             if file in old_files:
                 # An old index must not look newer than its data.
                 yield f"touch -t 200001010000 {self.word(place)}"
@@ -43,18 +41,12 @@ class Layout:
         for name, target in (*((it, home) for it in locations.names[1:]), *sorted(locations.aliases.items())):
             yield f"add_alias {self.word(name)} {self.word(target)}"
         for file in sorted({it.target for it in locations.links.values() if isinstance(it.target, Path)}):
-            yield f"add_outside_file {self.send(file)} {self.word(file)}"
+            yield f"add_outside_file {self.files.add(file)} {self.word(file)}"
         # One link may lead through another, so they are only checked once they all exist.
         yield from (f"ln -s -- {self.word(it.text)} {self.word(place)}" for place, it in locations.links.items())
         yield from (f"repair_link {self.word(place)} {self.word(it.target)}" for place, it in locations.links.items())
         yield "cd -P smk-work"
         yield from (f"[ ! {it} -ef . ] || cd {it}" for it in map(self.word, locations.names[1:]))
-
-    def send(self, file: Path) -> str:
-        """Adds a file to the bundle, and returns its name there."""
-        name = f"smk-files/{next(self.file_numbers)}"
-        (self.bundle / name).symlink_to(file)
-        return name
 
     def word(self, location: Place | Path) -> str:
         """Returns a path as a word for the shell."""

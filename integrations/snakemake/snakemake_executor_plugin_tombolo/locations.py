@@ -109,12 +109,10 @@ class Locations:
     def is_inside(self, path: Path) -> bool:
         return self.find(path) is not None or any(map(path.is_relative_to, self.names))
 
-    def neighbours(self) -> set[Path]:
-        """Returns the unsent entries of the watched folders. Hidden ones are left out."""
-        sent = {*self.outside_files, *self.outside_folders, *self.names}
-        sent |= {folder for path in sent for folder in path.parents}
-        entries = {path for folder in self.watched for path in children(folder)}
-        return {path for path in entries - sent if not path.name.startswith(".") and path.name != "__pycache__"}
+    def absolute_paths(self) -> set[Path]:
+        """Returns what the container gets outside the areas, the areas themselves, and the folders above all those."""
+        paths = {*self.outside_files, *self.outside_folders, *self.names}
+        return paths | {folder for path in paths for folder in path.parents}
 
 
 def with_folders_and_links(paths: list[Path]) -> set[Path]:
@@ -154,8 +152,10 @@ def working_folder_names() -> list[str]:
     return [it for it in dict.fromkeys(names) if os.path.realpath(it) == os.getcwd()]
 
 
-def children(folder: Path) -> list[Path]:
+def entries(folder: Path) -> list[os.DirEntry[str]]:
+    """A folder may have very many, and making a `Path` of each would take ten times as long as listing it."""
     try:
-        return list(folder.iterdir())
+        with os.scandir(folder) as found:
+            return list(found)
     except OSError:
         return []

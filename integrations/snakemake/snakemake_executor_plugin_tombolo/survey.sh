@@ -3,11 +3,23 @@
 # and collects the step's `changes` for undeclared.py.
 set -e
 bundle=${0%/*}
+# The time of a crowd's stand-ins, which tells them from other links.
+long_ago=197001030000
 
-# Calls the function $1 with each entry of the folder $2. Unlike a list from `find`, this is safe for any name.
+# Calls the function $1 with each entry of the folder $2, apart from a crowd. Unlike a list, this is safe for any name.
 each() {
-    for path in "$2"/* "$2"/.[!.]* "$2"/..?*; do
-        case $path in ./.snakemake | */__pycache__) continue ;; esac
+    if is_crowded "$2" && [ -d "$2" ]; then
+        find "$2/" -mindepth 1 -maxdepth 1 \( ! -type l -o -newer "$bundle/smk-long-ago" \) -exec sh "$0" visit "$1" {} +
+    else
+        visit "$1" "$2"/* "$2"/.[!.]* "$2"/..?*
+    fi
+}
+
+# visit FUNCTION PATH...
+visit() {
+    for path do
+        # The name of the function is no entry: their paths start with a dot.
+        case $path in "$1" | ./.snakemake | */__pycache__) continue ;; esac
         if exists "$path" && ! is_declared "$path"; then "$1" "$path"; fi
     done
 }
@@ -22,6 +34,47 @@ stand_in() {
     [ -d "${1%/*}/" ] || mkdir -p "${1%/*}" || return 0
     if [ $# = 2 ]; then ln -s "$2" "$1"; else mkdir "$1"; fi || true
 } 2>/dev/null
+
+# add_crowd HOP FOLDER [LIST SCRIPT]...: creates a stand-in for each name that the script leaves of a list.
+add_crowd() (
+    hop=$1
+    mkdir "$bundle/not-sent/$hop"
+    touch -t $long_ago "$bundle/smk-long-ago"
+    { [ -d "$2" ] || mkdir -p "$2"; } 2>/dev/null && cd "$2" || exit 0
+    shift 2
+    IFS='
+'
+    set -f
+    while [ $# != 0 ]; do
+        # As for other stand-ins, a name may be taken, or the folder may belong to the image.
+        # shellcheck disable=SC2046 # Each line is a word.
+        {
+            ln -s $(sed "$2 s|^|$bundle/smk-hops/$hop/|" "$bundle/$1") . || true
+            touch -c -h -t $long_ago $(sed "$2 s|^|./|" "$bundle/$1") || true
+        } 2>/dev/null
+        shift 2
+    done
+)
+
+# Filters lines from `stat`. A link whose access time still equals its modification time hasn't been read.
+report_read() { LC_ALL=C sed -n "/^\([0-9]*\) \1 /!s|.*/|$1 |p" >>"$bundle/smk-survey"; }
+
+# report_crowd HOP FOLDER: reports the stand-ins that have been read, unless that was only a listing.
+report_crowd() (
+    times=$(stat -c '%X %Y' "$bundle/smk-hops/$1" 2>/dev/null) || exit 0
+    [ "${times% *}" != "${times#* }" ] && cd "$2" 2>/dev/null || exit 0
+    find . -maxdepth 1 -type l ! -newer "$bundle/smk-long-ago" -exec stat -c '%X %Y %n' {} + | report_read "followed in $1"
+)
+
+# collect_crowd HOP FOLDER: collects what the step has written to stand-ins.
+collect_crowd() {
+    case $2 in /*) return 0 ;; esac
+    for target in "$bundle/not-sent/$1"/* "$bundle/not-sent/$1"/.[!.]* "$bundle/not-sent/$1"/..?*; do
+        link=$2/${target##*/}
+        # shellcheck disable=SC3013 # See layout.sh.
+        if [ "$link" -ef "$target" ] && ! exists "$bundle/smk-changes/written/$link"; then collect_written "$link"; fi
+    done
+}
 
 remember_folder() {
     mkdir -p "$bundle/smk-before/$1"
@@ -69,12 +122,17 @@ collect_deleted() {
 # shellcheck source=/dev/null
 . "$bundle/declared.sh"
 case $1 in
+visit)
+    shift
+    visit "$@"
+    ;;
 before)
     if ! { tar -xkf "$bundle/stand-ins.tar" && tar -xkf "$bundle/neighbours.tar" -C /; } 2>/dev/null; then
         # shellcheck source=/dev/null
         . "$bundle/stand-ins.sh"
     fi
     mkdir "$bundle/smk-before" "$bundle/not-sent"
+    for_crowds add_crowd
     for_areas remember_folder
     tar -xf "$bundle/hops.tar" -C "$bundle" 2>/dev/null
     find "$bundle/smk-hops" -type l -exec touch -h -t 200001010000 {} +
@@ -82,15 +140,15 @@ before)
 after)
     # Following this link shows whether the file system records access times.
     [ -e .snakemake/probe ] || true
-    # A hop whose access time still equals its modification time hasn't been followed.
-    find "$bundle/smk-hops" -type l -exec stat -c '%X %Y %n' {} + 2>/dev/null |
-        sed -n '/^\([0-9]*\) \1 /!s|.*/|followed |p' >>"$bundle/smk-survey"
+    find "$bundle/smk-hops" -type l -exec stat -c '%X %Y %n' {} + 2>/dev/null | report_read followed
+    for_crowds report_crowd
     ;;
 changes)
     set -- written deleted links modes
     for kind; do mkdir -p "$bundle/smk-changes/$kind"; done
     if [ -d "$bundle/smk-before" ]; then
         for_areas each collect_written
+        for_crowds collect_crowd
         cd "$bundle/smk-before"
         for_areas each collect_deleted
     fi

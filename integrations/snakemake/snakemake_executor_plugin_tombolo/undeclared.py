@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from . import results
-from .locations import children
+from .locations import entries
 from .steps import Step, members, products
 
 CHANGES = "smk-changes.tar"
@@ -57,7 +57,8 @@ class Leftovers:
     def nearby(self) -> set[Path]:
         """Returns the smallest files that have come back to the folders of the step's inputs and outputs."""
         folders = {folder for path in self.declared for folder in path.parents}
-        found = {file for folder in folders for file in self.come_back_to(folder)}
+        receipts = {it.name for it in entries(RECEIPTS)}
+        found = {file for folder in folders for file in self.come_back_to(folder, receipts)}
         chosen, total = set[Path](), 0
         for size, file in sorted((file.stat().st_size, file) for file in found)[:SMALL_FILES_COUNT]:
             total += size
@@ -65,10 +66,10 @@ class Leftovers:
                 chosen.add(file)
         return chosen
 
-    def come_back_to(self, folder: Path) -> Iterator[Path]:
-        for path in children(folder):
-            if path not in self.declared and has_come_back(path):
-                yield from self.come_back_to(path) if path.is_dir() else [path]
+    def come_back_to(self, folder: Path, receipts: set[str]) -> Iterator[Path]:
+        for path in come_back_in(folder, receipts):
+            if path not in self.declared:
+                yield from self.come_back_to(path, receipts) if path.is_dir() else [path]
 
     def unchanged(self) -> set[Path]:
         """Returns the files that nobody else has changed while the step was running."""
@@ -137,6 +138,15 @@ def receive(folder: Path, inputs: set[Path], folders: set[Path], leftovers: Left
     return changes
 
 
+def come_back_in(folder: Path, receipts: set[str]) -> list[Path]:
+    """Returns the entries of a folder that are undeclared results. Only those with one of the `receipts` are examined."""
+    if not receipts:
+        return []
+    start = f"{folder}/" if folder.parts else ""
+    paths = [folder / it.name for it in entries(folder) if receipt_name(start + it.name) in receipts]
+    return list(filter(has_come_back, paths))
+
+
 def has_come_back(path: Path) -> bool:
     try:
         return receipt(path).read_text() == version(path)
@@ -145,7 +155,11 @@ def has_come_back(path: Path) -> bool:
 
 
 def receipt(name: Path | str) -> Path:
-    return RECEIPTS / hashlib.sha256(os.fsencode(name)).hexdigest()
+    return RECEIPTS / receipt_name(name)
+
+
+def receipt_name(name: Path | str) -> str:
+    return hashlib.sha256(os.fsencode(name)).hexdigest()
 
 
 def version(path: Path) -> str:

@@ -82,3 +82,17 @@ def folder(tmp_path, monkeypatch):
     monkeypatch.chdir(folder)
     monkeypatch.setenv("TOMBOLO_DATA_DIR", str(tmp_path / "no-node"))
     return folder
+
+
+@pytest.fixture
+def fake_tombolo(tmp_path, monkeypatch):
+    """Returns a function that replaces `tombolo job run` with a script. Other commands print an empty list."""
+
+    def install(script):
+        program = tmp_path / "bin/tombolo"
+        program.parent.mkdir()
+        program.write_text(f'#!/bin/bash\n[ "$1 $2" = "job run" ] || {{ echo "[]"; exit; }}\n{script}\n')
+        program.chmod(0o755)
+        monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
+
+    return install
