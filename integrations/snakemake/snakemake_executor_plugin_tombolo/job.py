@@ -19,6 +19,9 @@ NODE_TIMEOUT = 60
 # Terminals would act on these characters in a provider's output.
 CONTROLS = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x08\x0a-\x1f\x7f-\x9f]")
 
+# What Tombolo says about turning this machine off. Wherever a job is managed, the workflow stops without Snakemake.
+OFFLINE_ADVICE = "your lab's node, .* close your laptop|while this machine is offline, .*"
+
 
 class Job:
     def __init__(self, rule: str) -> None:
@@ -55,7 +58,9 @@ class Job:
                 # `delete` follows this advice for the user.
                 if line.startswith(f"{self.name}: not removed"):
                     continue
-                text = self.last_line = CONTROLS.sub("", line)
+                if not (rest := re.sub(f"{self.name}: ({OFFLINE_ADVICE})\n", "", line)):
+                    continue
+                text = self.last_line = CONTROLS.sub("", rest)
                 print(text, file=log)
                 show(text)
         return process.returncode

@@ -371,3 +371,13 @@ def test_folders_follow_the_rules_for_what_is_sent(node):
     Path("config/.tomboloignore").write_text("/.env\n")
     success()
     assert sorted(Path("out").read_text().split()) == ["config/named.sh", "config/samples.csv"]
+
+
+@pytest.mark.parametrize("targets", ["a", "ab"])
+def test_the_user_is_not_told_that_she_can_close_her_laptop(fake_tombolo, targets):
+    advice = "your lab's node, vm, has the job and its files, so you can close your laptop"
+    fake_tombolo(f'printf 50%%; echo "${{3#--name=}}: {advice}"; echo done; exit 1')
+    rule("output: '{x}'", "shell: 'true'")
+    said = failure(*targets)
+    assert "laptop" not in said
+    assert "50%\ndone\n" in said
