@@ -61,10 +61,14 @@ exit $status
 """
 
 
-def write(folder: Path, step: Step, workflow: Workflow, locations: Locations, leftovers: set[Path]) -> None:
+def create(folder: Path) -> None:
     folder.mkdir(parents=True)
     # The project's rules have been applied to the original names, and must not match those in this folder.
     (folder / ".tomboloignore").write_text("!*\n.tomboloignore\n")
+
+
+def write(folder: Path, step: Step, workflow: Workflow, locations: Locations, leftovers: set[Path]) -> None:
+    create(folder)
     script = TEMPLATE.format(
         bundle=BUNDLE,
         archive=ARCHIVE,

@@ -1,19 +1,22 @@
-"""Connects Snakemake's scheduler to Tombolo, with a thread for each running step."""
+"""Connects Snakemake's scheduler to Tombolo, with a thread for each running job."""
 
 import os
 import shutil
 import threading
+from collections.abc import Callable, Hashable
 from pathlib import Path
 from typing import Any
 
 from snakemake_interface_common.exceptions import WorkflowError
 from snakemake_interface_executor_plugins.executors.base import AbstractExecutor, SubmittedJobInfo
 
-from . import bundle, cautions, inputs, options, results, software, steps, undeclared
+from . import cautions, results, software, steps, undeclared
+from .batch import Batch
 from .job import Job, ask_node
-from .locations import Locations
+from .lobby import Lobby
 from .steps import Step, Workflow
-from .survey import Survey, some
+from .submission import Submission
+from .survey import some
 
 # Tombolo couldn't complete the job, and its last line says why.
 INCOMPLETE = 125
@@ -33,6 +36,12 @@ class Executor(AbstractExecutor):
     def __init__(self, workflow: Workflow, logger: Any) -> None:
         super().__init__(workflow, logger)
         self.running: dict[Job, threading.Thread] = {}
+        # The steps that have been submitted, and haven't ended.
+        self.unfinished: set[Submission] = set()
+        self.batches: set[Batch] = set()
+        self.lobby = Lobby(self.start, self.is_backed_up)
+        self.cancelled = False
+        self.lock = threading.Lock()
         self.warnings: set[tuple[str, str]] = set()
         if workflow.remote_execution_settings.immediate_submit:
             raise WorkflowError("Snakemake must keep running to receive the results: omit --immediate-submit")
@@ -58,33 +67,54 @@ class Executor(AbstractExecutor):
         software.image(step, self.workflow)
         steps.check(step, self.workflow)
 
+    def run_jobs(self, jobs: list[Step]) -> None:
+        super().run_jobs(jobs)
+        waiting = self.lobby.waiting()
+        # Only a running step can make others ready. It can also delete an undeclared file that a waiting one is to get.
+        is_any_running = len(self.unfinished) > len(waiting)
+        if is_any_running and not any(it.survey.leftovers.versions for it in waiting):
+            self.lobby.release_soon()
+        else:
+            self.lobby.release()
+
     def run_job(self, step: Step) -> None:
         job = Job(step.name)
-        info = SubmittedJobInfo(step, job.name)
         try:
-            arguments, survey = self.prepare(step, job)
+            submission = Submission(step, job, self.workflow)
         except Exception as error:  # noqa: BLE001 - a rule's own functions run here, and only fail their step
             shutil.rmtree(job.folder, ignore_errors=True)
-            self.fail(info, job, str(error))
+            self.fail(step, job, str(error))
             return
-        self.report_job_submission(info)
+        self.unfinished.add(submission)
+        self.report_job_submission(SubmittedJobInfo(step, job.name))
         step.register()
-        thread = self.running[job] = threading.Thread(target=self.follow, args=(info, job, arguments, survey))
-        thread.start()
+        if submission.kind is None:
+            self.start([submission])
+        else:
+            self.lobby.add(submission)
 
-    def prepare(self, step: Step, job: Job) -> tuple[list[str], Survey]:
-        for member in steps.members(step):
-            self.workflow.async_run(member.check_protected_output())
-        files = inputs.select(step, self.workflow)
-        leftovers = undeclared.Leftovers(step, files)
-        files += sorted(leftovers.versions)
-        locations = Locations(files, steps.products(step))
-        bundle.write(job.bundle, step, self.workflow, locations, leftovers.own)
-        arguments = options.for_step(step, self.workflow, sum(it.stat().st_size for it in files))
-        self.workflow.async_run(step.remove_existing_output())
-        survey = Survey(step, files, leftovers, locations)
-        survey.write(job.bundle)
-        return arguments, survey
+    def start(self, submissions: list[Submission]) -> None:
+        if len(submissions) == 1:
+            self.start_thread(submissions[0].job, lambda: self.follow_alone(submissions[0]))
+        else:
+            batch = Batch(submissions, self.logger.info)
+            self.batches.add(batch)
+            self.start_thread(batch.job, lambda: self.follow_batch(batch))
+
+    def is_backed_up(self, kind: Hashable) -> bool:
+        return any(it.kind == kind and it.has_unstarted_steps() for it in self.batches.copy())
+
+    def start_thread(self, job: Job, follow: Callable[[], None]) -> None:
+        def run() -> None:
+            try:
+                follow()
+            finally:
+                del self.running[job]
+
+        with self.lock:
+            if not self.cancelled:
+                thread = self.running[job] = threading.Thread(target=run)
+                thread.start()
 
     def warn(self, step: Step, text: str) -> None:
         if (step.name, text) not in self.warnings:
@@ -96,14 +126,47 @@ class Executor(AbstractExecutor):
         self.check(step)
         super().run_job_pre(step)
 
-    def complete(self, step: Step, job: Job, arguments: list[str], survey: Survey) -> str | None:
-        """Runs the job and installs its results. Returns the reason if it has failed."""
-        code = job.run(arguments, self.logger.info)
-        if job.cancelled:
+    def follow_alone(self, submission: Submission) -> None:
+        job = submission.job
+        try:
+            code = job.run([*submission.options, submission.disk.option], self.logger.info)
+            problem = self.complete(submission, code)
+        except Exception as error:  # noqa: BLE001 - the scheduler would otherwise wait for this step for ever
+            problem = describe(error)
+        self.delete(job)
+        self.report(submission, problem)
+
+    def follow_batch(self, batch: Batch) -> None:
+        try:
+            for end in batch.run():
+                if end.code is None:
+                    self.start([end.submission])
+                else:
+                    self.conclude(end.submission, end.code)
+            problem = f"{batch.reason}; {explain(INCOMPLETE)}"
+        except Exception as error:  # noqa: BLE001 - the scheduler would otherwise wait for these steps for ever
+            problem = describe(error)
+        self.batches.remove(batch)
+        self.delete(batch.job)
+        shutil.rmtree(batch.job.folder, ignore_errors=True)
+        for submission in batch.unfinished.values():
+            self.report(submission, problem)
+
+    def conclude(self, submission: Submission, code: int) -> None:
+        try:
+            problem = self.complete(submission, code)
+        except Exception as error:  # noqa: BLE001 - this must not fail the other steps of the batch
+            problem = describe(error)
+        self.report(submission, problem)
+
+    def complete(self, submission: Submission, code: int) -> str | None:
+        """Installs the results of a step. Returns the reason if it has failed."""
+        step, job, survey = submission.step, submission.job, submission.survey
+        if self.cancelled:
             return None
         problems = [job.last_line] if code == INCOMPLETE else []
         if code:
-            problems.append(f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}")
+            problems.append(explain(code))
         findings = survey.read(job.folder)
         changes = undeclared.receive(job.folder, survey.inputs, survey.folders, survey.leftovers, job.kept)
         for caution in cautions.about(findings, changes, job.kept):
@@ -129,25 +192,26 @@ class Executor(AbstractExecutor):
             self.warn(step, "the provider can't tell whether the step has opened files that weren't sent")
         return None
 
-    def follow(self, info: SubmittedJobInfo, job: Job, arguments: list[str], survey: Survey) -> None:
-        try:
-            problem = self.complete(info.job, job, arguments, survey)
-        except Exception as error:  # noqa: BLE001 - the scheduler would otherwise wait for this step for ever
-            problem = str(error) or repr(error)
+    def delete(self, job: Job) -> None:
         try:
             job.delete()
         except (WorkflowError, OSError) as error:
             self.logger.error(f"{error}\n{job.name} may still be running: run `tombolo delete {job.name}`")
-        shutil.rmtree(job.folder, ignore_errors=True)
-        if not job.cancelled:
-            if problem:
-                self.fail(info, job, problem)
-            else:
-                self.report_job_success(info)
-                job.log.unlink(missing_ok=True)
-        del self.running[job]
 
-    def fail(self, info: SubmittedJobInfo, job: Job, problem: str) -> None:
+    def report(self, submission: Submission, problem: str | None) -> None:
+        step, job = submission.step, submission.job
+        shutil.rmtree(job.folder, ignore_errors=True)
+        self.unfinished.remove(submission)
+        if self.cancelled:
+            return
+        if problem:
+            self.fail(step, job, problem)
+        else:
+            self.report_job_success(SubmittedJobInfo(step, job.name))
+            job.log.unlink(missing_ok=True)
+
+    def fail(self, step: Step, job: Job, problem: str) -> None:
+        info = SubmittedJobInfo(step, job.name)
         try:
             # Snakemake doesn't print the message of a failed group.
             self.logger.error(f"{job.name}: {problem}")
@@ -163,11 +227,24 @@ class Executor(AbstractExecutor):
         pass
 
     def cancel(self) -> None:
+        with self.lock:
+            self.cancelled = True
         for job in list(self.running):
             job.cancel()
         self.shutdown()
+        for submission in self.unfinished:
+            shutil.rmtree(submission.job.folder, ignore_errors=True)
 
     def shutdown(self) -> None:
-        for thread in list(self.running.values()):
-            if thread.is_alive():
-                thread.join()
+        self.lobby.release()
+        # A batch may start further jobs.
+        while threads := [it for it in list(self.running.values()) if it.is_alive()]:
+            threads[0].join()
+
+
+def explain(code: int) -> str:
+    return f"exited with code {code}: {REMEDIES.get(code, 'see its output above, and its logs')}"
+
+
+def describe(error: Exception) -> str:
+    return str(error) or repr(error)

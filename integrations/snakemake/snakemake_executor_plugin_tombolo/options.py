@@ -2,6 +2,7 @@
 
 import json
 import math
+from dataclasses import dataclass
 
 from snakemake_interface_common.exceptions import WorkflowError
 
@@ -16,22 +17,44 @@ DEFAULT_MB = 1000
 GUESSED_DISK_MB = 50000
 
 
-def for_step(step: Step, workflow: Workflow, input_bytes: int) -> list[str]:
-    settings = workflow.executor_settings
+@dataclass(frozen=True)
+class Disk:
+    input_mb: int
+    written_mb: int
+
+    @property
+    def total_mb(self) -> int:
+        # Inputs are copied to their usual path. Results exist three times: as files, in their archive, and in the
+        # copy that waits to be fetched.
+        return 2 * self.input_mb + 3 * self.written_mb
+
+    @property
+    def option(self) -> str:
+        return f"--disk={self.total_mb}M"
+
+
+def disk(step: Step, input_bytes: int) -> Disk:
     input_mb = math.ceil(input_bytes / 10**6)
     disk_mb = sum(amount(it, "disk_mb") for it in members(step) if not has_guessed_disk(it)) or 2 * input_mb
+    return Disk(input_mb, max(disk_mb, DEFAULT_MB))
+
+
+def variables(workflow: Workflow) -> list[str]:
+    return sorted({*workflow.envvars, *workflow.remote_execution_settings.envvars})
+
+
+def for_step(step: Step, workflow: Workflow) -> list[str]:
+    """Returns all options but that for the disk."""
+    settings = workflow.executor_settings
     gpus = amount(step, "gpu") or amount(step, "gpus") or amount(step, "nvidia_gpu")
     options = [
         *software.options(step, workflow, gpu_conditions(step) if gpus else []),
         f"--cpu={max(step.threads, 1)}",
         f"--memory={max(amount(step, 'mem_mb') or DEFAULT_MB, MINIMUM_MEMORY_MB)}M",
-        # Inputs are copied to their usual path. Results exist three times: as files, in their archive, and in the
-        # copy that waits to be fetched.
-        f"--disk={2 * input_mb + 3 * max(disk_mb, DEFAULT_MB)}M",
         f"--gpu={gpus}",
         f"--wait={settings.wait}",
         *(f"--reach={host}" for host in settings.reach or ()),
-        *(f"--env={name}" for name in {*workflow.envvars, *workflow.remote_execution_settings.envvars}),
+        *(f"--env={name}" for name in variables(workflow)),
     ]
     if minutes := amount(step, "runtime"):
         options.append(f"--time={minutes}m")

@@ -90,7 +90,8 @@ def test_an_earlier_output_does_not_pass_for_a_new_one(node):
 
 
 def test_ctrl_c_removes_running_and_waiting_jobs(node, lenders):
-    rule("output: '{name}'", "threads: 2", TOOLS, "shell: 'mkfifo /tmp/gate; cat /tmp/gate'")
+    own_job = "resources: mem_mb=lambda wildcards: 300 + ord(wildcards.name)"
+    rule("output: '{name}'", "threads: 2", own_job, TOOLS, "shell: 'mkfifo /tmp/gate; cat /tmp/gate'")
     with started("a", "b", "c") as process:
         for lender in lenders:
             wait_at_gate(lender, process)
