@@ -25,17 +25,23 @@ for tool in tar stat find touch sed; do
     command -v $tool >/dev/null || {{ echo "the image has no $tool: install it there" >&2; exit 127; }}
 done
 # An interrupted step starts afresh.
-for area in smk-work smk-linked/*; do
-    [ ! -d "$area" ] || find "$area/" -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
-done
-rm -rf smk-work smk-linked smk-displaced smk-before smk-hops not-sent smk-changes {changes} {archive}
+if [ -e {report} ] || [ -e /.smk-aside ]; then
+    for area in smk-work smk-linked/*; do
+        [ ! -d "$area" ] || find "$area/" -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
+    done
+    rm -rf smk-work smk-linked smk-displaced smk-before smk-hops not-sent smk-changes {changes} {archive}
+    rm -rf /.smk-aside smk-aside
+fi
 : >{report}
-mkdir smk-linked
+mkdir -p smk-linked not-sent smk-changes/written smk-changes/deleted smk-changes/links smk-changes/modes
 # Programs move temporary files into the working folder, so these should be on the same file system.
-rm -rf /.smk-aside smk-aside
-if mkdir /.smk-aside 2>/dev/null; then ln -s /.smk-aside smk-aside; else mkdir smk-aside; fi
-mkdir -m 1777 smk-aside/tmp
-TMPDIR=$(cd -P smk-aside/tmp && pwd)
+if mkdir -p -m 1777 /.smk-aside/tmp 2>/dev/null; then
+    ln -s /.smk-aside smk-aside
+    TMPDIR=/.smk-aside/tmp
+else
+    mkdir -p -m 1777 smk-aside/tmp
+    TMPDIR=$PWD/smk-aside/tmp
+fi
 export TMPDIR TMP="$TMPDIR" TEMPDIR="$TMPDIR" TEMP="$TMPDIR"
 [ -w "${{XDG_CACHE_HOME:-$HOME}}" ] || export XDG_CACHE_HOME="$TMPDIR"
 {unpack}
@@ -53,7 +59,10 @@ for path do
 done
 if [ $# != 0 ]; then
     # Links come back as copies, and a broken one has nothing to copy.
-    find "$@" -type l ! -exec sh -c '[ -e "$0" ]' {{}} \\; -exec echo 'warning: left out the broken link' {{}} \\; -exec rm {{}} \\;
+    for path do
+        [ ! -d "$path" ] || find "$path" -type l ! -exec sh -c '[ -e "$0" ]' {{}} \\; \\
+            -exec echo 'warning: left out the broken link' {{}} \\; -exec rm {{}} \\;
+    done
     tar -chf {bundle}/{archive} "$@"
 fi
 sh {bundle}/survey.sh changes

@@ -10,6 +10,8 @@ from .locations import Locations, Place
 
 # The folder in which Tombolo starts a job, with the files of the bundle.
 BUNDLE = "/job/work"
+# This many of the longest paths fit the megabyte that Linux allows for arguments.
+FOLDERS_AT_ONCE = 200
 
 
 def write(bundle: Path, locations: Locations, leftovers: set[Path]) -> str:
@@ -29,7 +31,9 @@ class Layout:
         for area, number in self.numbers.items():
             handle = f"smk-linked/{number}" if number else "smk-work"
             yield f"add_area {handle} {self.word(area.real)}; smk_area{number}=$(cd -P {handle} && pwd)"
-        yield from (f"mkdir -p {self.word(it)}" for it in sorted(locations.folders))
+        folders = [self.word(it) for it in sorted(locations.folders) if it.relative.parts]
+        for start in range(0, len(folders), FOLDERS_AT_ONCE):
+            yield "mkdir -p " + " ".join(folders[start : start + FOLDERS_AT_ONCE])
         yield from (f"missing {self.word(it.absolute())}" for it in sorted(locations.flattened))
         for place, file in locations.files.items():
             # The original must survive an interruption, and gzip refuses to work on hard links.

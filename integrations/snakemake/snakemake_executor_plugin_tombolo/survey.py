@@ -99,7 +99,8 @@ class Survey:
             hops[Path(f"smk-hops/c{number}")] = f"{BUNDLE}/not-sent/c{number}"
         write_links(bundle / "hops.tar", hops)
         write_links(bundle / "stand-ins.tar", {path: it for path, it in targets.items() if not path.is_absolute()})
-        write_links(bundle / "neighbours.tar", {path: it for path, it in targets.items() if path.is_absolute()})
+        if neighbours := {path: it for path, it in targets.items() if path.is_absolute()}:
+            write_links(bundle / "neighbours.tar", neighbours)
         # This is slower than the archives, but copes with names that are taken.
         lines = (f"stand_in {quote(os.path.join('.', path))} {target or ''}\n" for path, target in targets.items())
         (bundle / "stand-ins.sh").write_text("".join(lines), errors="surrogateescape")

@@ -76,6 +76,8 @@ collect_crowd() {
     done
 }
 
+unpack_neighbours() { [ ! -e "$bundle/neighbours.tar" ] || tar -xkf "$bundle/neighbours.tar" -C /; }
+
 remember_folder() {
     mkdir -p "$bundle/smk-before/$1"
     each remember "$1"
@@ -127,11 +129,10 @@ visit)
     visit "$@"
     ;;
 before)
-    if ! { tar -xkf "$bundle/stand-ins.tar" && tar -xkf "$bundle/neighbours.tar" -C /; } 2>/dev/null; then
+    if ! { tar -xkf "$bundle/stand-ins.tar" && unpack_neighbours; } 2>/dev/null; then
         # shellcheck source=/dev/null
         . "$bundle/stand-ins.sh"
     fi
-    mkdir "$bundle/smk-before" "$bundle/not-sent"
     for_crowds add_crowd
     for_areas remember_folder
     tar -xf "$bundle/hops.tar" -C "$bundle" 2>/dev/null
@@ -144,8 +145,6 @@ after)
     for_crowds report_crowd
     ;;
 changes)
-    set -- written deleted links modes
-    for kind; do mkdir -p "$bundle/smk-changes/$kind"; done
     if [ -d "$bundle/smk-before" ]; then
         for_areas each collect_written
         for_crowds collect_crowd
@@ -153,6 +152,10 @@ changes)
         for_areas each collect_deleted
     fi
     cd "$bundle/smk-changes"
-    tar -chf "$bundle/smk-changes.tar" "$@"
+    # Most steps change nothing else. An empty file then keeps Tombolo from reporting a missing output.
+    for path in */* */.[!.]* */..?*; do
+        if exists "$path"; then exec tar -chf "$bundle/smk-changes.tar" written deleted links modes; fi
+    done
+    : >"$bundle/smk-changes.tar"
     ;;
 esac

@@ -92,8 +92,9 @@ class Leftovers:
 def receive(folder: Path, inputs: set[Path], folders: set[Path], leftovers: Leftovers, kept: Path) -> Changes:
     """The step has had `inputs` and `folders`. A file that can't have its usual place goes to `kept`."""
     unpacked = folder / "changes"
-    if (folder / CHANGES).exists() and not leftovers.is_shadowed:
-        results.unpack(folder / CHANGES, unpacked, set(map(Path, KINDS)), refused=set())
+    archive = folder / CHANGES
+    if archive.exists() and archive.stat().st_size and not leftovers.is_shadowed:
+        results.unpack(archive, unpacked, set(map(Path, KINDS)), refused=set())
     changes = Changes(*(leaves(unpacked / it) for it in KINDS))
     gone = {it for it in inputs | folders if not changes.deleted.isdisjoint((it, *it.parents))}
     with LOCK:
