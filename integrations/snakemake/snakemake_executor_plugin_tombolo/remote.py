@@ -96,7 +96,7 @@ def run(member: Member, workflow: Any) -> None:
 
 
 def run_together(members: list[Member], workflow: Any) -> None:
-    """Runs members that pipes or services connect. The services end with the process."""
+    """Runs members that pipes or services connect."""
     for member in members:
         for name in member["pipes"]:
             os.mkfifo(name)
@@ -108,6 +108,16 @@ def run_together(members: list[Member], workflow: Any) -> None:
         waiting.discard(future)
         if not waiting:
             return
+
+
+def stop_services() -> None:
+    """Tombolo fails a task that leaves processes running."""
+    # This comes with Snakemake.
+    import psutil  # type: ignore[import-untyped]
+
+    for process in psutil.Process().children(recursive=True):
+        with suppress(psutil.Error):
+            process.kill()
 
 
 def use_python_of_environment() -> None:
@@ -138,6 +148,8 @@ def run_plan(plan: dict[str, Any], api: Any) -> None:
         else:
             for member in level:
                 run(member, workflow)
+    if any(member["is_service"] for level in plan["levels"] for member in level):
+        stop_services()
 
 
 def main() -> int:
