@@ -196,7 +196,8 @@ class Executor(AbstractExecutor):
         try:
             job.delete()
         except (WorkflowError, OSError) as error:
-            self.logger.error(f"{error}\n{job.name} may still be running: run `tombolo delete {job.name}`")
+            remedy = f"run `tombolo delete {job.name} --delete-data`"
+            self.logger.error(f"{error}\n{job.name} may still be running: {remedy}")
 
     def report(self, submission: Submission, problem: str | None) -> None:
         step, job = submission.step, submission.job

@@ -359,7 +359,7 @@ def test_snakemake_ends_if_the_node_stops(node, lenders, capfd):
             assert process.wait(PATIENCE) == 1
         finally:
             node("node", "start")
-    node("delete", re.findall(r"`tombolo delete (\S+)`", capfd.readouterr().err)[0])
+    node(*re.findall(r"`tombolo (delete .*?)`", capfd.readouterr().err)[0].split())
 
 
 def test_folders_follow_the_rules_for_what_is_sent(node):
