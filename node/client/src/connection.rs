@@ -140,8 +140,13 @@ impl Client {
         Self { is_for_lab: true, ..self }
     }
 
+    /// Returns a client whose events go to another receiver.
+    pub fn with_reporter(self, reporter: Arc<dyn Reporter>) -> Self {
+        Self { reporter, ..self }
+    }
+
     /// Finds the daemon again, since it may have restarted on another port.
-    pub(crate) fn relocate(&self) -> anyhow::Result<Self> {
+    pub fn relocate(&self) -> anyhow::Result<Self> {
         Ok(Self { endpoint: self.locator.locate()?, ..self.clone() })
     }
 

@@ -13,6 +13,7 @@
 //! | `jobs.rs` | sends the input of a job, follows it, and writes its results |
 //! | `volumes.rs`, `cp.rs` | copies volumes and mounts; copies files from and to containers |
 //! | `delivery.rs` | writes a provider's files into the user's folders |
+//! | `state.rs` | the folder for what commands remember |
 //! | `text.rs`, `names.rs` | values in messages; the names of nodes |
 
 mod connection;
@@ -30,6 +31,7 @@ pub mod names;
 pub mod packages;
 pub mod packing;
 mod stamps;
+pub mod state;
 pub mod submission;
 pub mod text;
 pub mod volumes;

@@ -28,9 +28,17 @@ pub struct Sources {
     /// Each is `SOURCE[:PATH]`.
     pub paths: Vec<PathBuf>,
     pub follow_links: bool,
+    /// Whether these folders, and the job's mounts, travel with their hidden files and caches.
+    pub whole_folders: bool,
 }
 
 impl Sources {
+    /// Starts to list files with these options.
+    pub(crate) fn walk<'a>(&self, purpose: Purpose, undecided: &'a mut Undecided) -> Walk<'a> {
+        let walk = Walk::new(purpose, self.follow_links, undecided);
+        if self.whole_folders { walk.with_whole_folders() } else { walk }
+    }
+
     /// Lists the working folder; `None` without sources. Paths are relative to `base`. `out` is empty unless the job is a sweep.
     pub fn list(&self, base: &Path, out: &[Out], user: &dyn Reporter) -> anyhow::Result<Option<Listing>> {
         with_decisions(user, |undecided| self.list_with(base, out, undecided))
@@ -41,7 +49,7 @@ impl Sources {
         if self.paths.is_empty() {
             return Ok(None);
         }
-        let mut walk = Walk::new(Purpose::Input, self.follow_links, undecided);
+        let mut walk = self.walk(Purpose::Input, undecided);
         for written in &self.paths {
             walk.add_source(&read_source(base, written, out)?)?;
         }
@@ -145,8 +153,29 @@ mod tests {
     use crate::events::Silent;
 
     fn list(base: &Path, sources: &str, follow_links: bool) -> anyhow::Result<Listing> {
-        let sources = Sources { paths: sources.split(' ').map(PathBuf::from).collect(), follow_links };
+        let paths = sources.split(' ').map(PathBuf::from).collect();
+        let sources = Sources { paths, follow_links, ..Sources::default() };
         sources.list(base, &[], &Silent).map(Option::unwrap)
+    }
+
+    #[test]
+    fn whole_folders_have_hidden_files_and_caches_but_no_credentials_or_history() {
+        let folder = tempfile::tempdir().unwrap();
+        let write = |name: &str| {
+            let path = folder.path().join("data").join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        };
+        let sources = Sources { paths: vec!["data".into()], whole_folders: true, ..Sources::default() };
+        let count = || Some(sources.list(folder.path(), &[], &Silent).ok()??.files.len());
+        [".file", ".cache/model", "__pycache__/a.pyc"].into_iter().for_each(write);
+        assert_eq!(count(), Some(5));
+
+        for doubtful in [".env", ".cache/id_rsa", ".git"] {
+            write(doubtful);
+            assert_eq!(count(), None, "{doubtful}");
+            fs::remove_file(folder.path().join("data").join(doubtful)).unwrap();
+        }
     }
 
     #[test]

@@ -13,13 +13,13 @@ use orchestrator::intent::{Image, Intent, Workload};
 use rear_proto::{folders::DATA_SET, library::Reference, tasks::JOB_FOLDER};
 use system::home;
 
-use super::record;
+use super::{input::Sources, record};
 use crate::{
     Client, Reporter,
     packages::Packages,
     packing::{
         decisions::Undecided,
-        listing::{Purpose, RULES, Walk},
+        listing::{Purpose, RULES},
         mount::LocalMount,
     },
 };
@@ -32,6 +32,11 @@ pub struct Mount {
 }
 
 impl Mount {
+    /// Returns the mount of a file or a folder of this machine at an absolute path in the container.
+    pub const fn local(target: String, path: String) -> Self {
+        Self { target, source: Source::Local(path) }
+    }
+
     /// Returns the path on this machine that it names.
     pub fn local_path(&self) -> Option<&Path> {
         match &self.source {
@@ -87,8 +92,8 @@ impl FromStr for Mount {
 }
 
 impl Mounts {
-    /// Lists the files of the local mounts.
-    pub(crate) fn list(args: &[Mount], follows_links: bool, undecided: &mut Undecided) -> anyhow::Result<Self> {
+    /// Lists the files of the local mounts, with the options of the job's `sources`.
+    pub(crate) fn list(args: &[Mount], sources: &Sources, undecided: &mut Undecided) -> anyhow::Result<Self> {
         let mut mounts = Self::default();
         for (position, Mount { target, source }) in args.iter().enumerate() {
             ensure!(
@@ -108,9 +113,8 @@ impl Mounts {
                         "--mount: there is no '{written}' on this machine. For a provider's data set, write \
                          {DATA_SET}NAME, and for an item of the library, library.internal/NAME:REVISION"
                     );
-                    let mount =
-                        LocalMount::list(&path, written.clone(), Walk::new(Purpose::Mount, follows_links, undecided))
-                            .with_context(|| format!("cannot mount {written}"))?;
+                    let mount = LocalMount::list(&path, written.clone(), sources.walk(Purpose::Mount, undecided))
+                        .with_context(|| format!("cannot mount {written}"))?;
                     ensure!(
                         !mount.listing.files.is_empty() || mount.listing.left_out.is_empty(),
                         "cannot mount {written}, because all of its files are left out: include them with a line such as \

@@ -210,7 +210,7 @@ impl Repetition {
     /// Returns the sources of the working folder, which must be in the project.
     pub fn sources(&self, follow_links: bool) -> anyhow::Result<Sources> {
         let paths = self.inputs().last().into_iter().flat_map(|input| &input.sources).map(Into::into).collect();
-        let sources = Sources { paths, follow_links };
+        let sources = Sources { paths, follow_links, ..Sources::default() };
         for path in sources.without_destinations() {
             check_in_project(path, "--in")?;
         }

@@ -116,7 +116,8 @@ impl NewInput {
                 ));
                 continue;
             }
-            let sources = Sources { paths: old.sources.iter().map(PathBuf::from).collect(), follow_links };
+            let sources =
+                Sources { paths: old.sources.iter().map(PathBuf::from).collect(), follow_links, ..Sources::default() };
             let Some(listing) = list(client, tasks, &sources)? else { continue };
             let Self { reference, version, .. } = Self::upload(client, &later, &sources, listing).await?;
             let body = RetryBody { input: reference, commit: version.commit.clone(), ..RetryBody::default() };

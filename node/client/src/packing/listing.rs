@@ -205,6 +205,12 @@ impl<'a> Walk<'a> {
         Self { following: Following::Permitted(permitted), ..Self::new(Purpose::Container, false, undecided) }
     }
 
+    /// Makes hidden files and caches travel too. Credentials and version control then need a decision.
+    pub(crate) const fn with_whole_folders(mut self) -> Self {
+        self.rules.whole_folders = true;
+        self
+    }
+
     /// Adds a file or a folder that the user has named, and that travels unless it is one of Tombolo's own secrets.
     pub fn add_source(&mut self, source: &Source) -> anyhow::Result<()> {
         let root = &source.root;

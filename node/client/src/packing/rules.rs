@@ -33,10 +33,13 @@ const CACHE_TAG: &str = "CACHEDIR.TAG";
 const STICKY: u32 = 0o1000;
 const WHOLE: Verdict = Verdict::Travels(Scope::Whole);
 
+/// The folders of version control, whose history may hold any secret.
+const HISTORIES: &str = ".git .hg .svn .jj .bzr";
+
 /// Hidden names that no program's result depends on.
 static CLUTTER: LazyLock<Gitignore> = LazyLock::new(|| {
     patterns(&[
-        ".git .hg .svn .jj .bzr",
+        HISTORIES,
         ".cache .*_cache .eslintcache .coverage .hypothesis .gradle .locks .snakemake .nextflow .nextflow.log* .quarto",
         ".venv .tox .nox .pixi .direnv",
         ".idea .vscode .vs .ipynb_checkpoints .Rproj.user .Rhistory .*.sw[a-p] .#* .~lock.*",
@@ -84,6 +87,8 @@ pub(super) enum Scope {
     Whole,
     /// It has installed packages, whose hidden files belong to them.
     Installed,
+    /// A workflow has declared it as an input, and expects all of it.
+    Declared,
     /// It stays at home, but a line with `!` may name something in it.
     Excluded,
 }
@@ -117,6 +122,8 @@ struct Lines {
 
 pub(super) struct Rules {
     pub(super) purpose: Purpose,
+    /// Whether named folders are [declared](Scope::Declared).
+    pub(super) whole_folders: bool,
     /// By their folders.
     files: BTreeMap<PathBuf, Lines>,
     /// The hidden paths and `*.env` files that Git tracks, by the folders of their repositories.
@@ -134,7 +141,7 @@ impl Purpose {
 
 impl Rules {
     pub(super) const fn new(purpose: Purpose) -> Self {
-        Self { purpose, files: BTreeMap::new(), tracked: BTreeMap::new() }
+        Self { purpose, whole_folders: false, files: BTreeMap::new(), tracked: BTreeMap::new() }
     }
 
     /// Reads the rules of a folder and of its parents, and returns its scope as a folder that the user has named.
@@ -143,6 +150,9 @@ impl Rules {
         let is_public = |folder: &Path| folder.metadata().is_ok_and(|metadata| metadata.mode() & STICKY != 0);
         root.ancestors().skip(1).filter(|folder| !is_public(folder)).try_for_each(|folder| self.enter(folder))?;
         self.enter(root)?;
+        if self.whole_folders {
+            return Ok(Scope::Declared);
+        }
         if root.ends_with(NODE_MODULES) {
             return Ok(Scope::Installed);
         }
@@ -268,7 +278,10 @@ impl Rules {
             Scope::Installed if is_in(&SECRETS) && !entry.path.iter().any(|part| part == NODE_MODULES) => {
                 Verdict::Undecided
             }
-            Scope::Whole | Scope::Installed => Verdict::Travels(scope),
+            Scope::Declared if is_in(&SECRETS) || HISTORIES.split(' ').any(|history| name == history) => {
+                Verdict::Undecided
+            }
+            Scope::Whole | Scope::Installed | Scope::Declared => Verdict::Travels(scope),
             _ if is_in(&CLUTTER) => Verdict::Stays,
             _ if entry.is_folder && worker::is_cache(entry.real) => {
                 if is_hidden || scope == Scope::Hidden || name == "__pycache__" {

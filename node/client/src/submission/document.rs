@@ -32,7 +32,7 @@ impl Document {
             Origin::Job { files, .. } => {
                 let paths = files.sources.iter().map(|source| home::expand(Path::new(source))).collect();
                 let job = JobDraft {
-                    sources: Sources { paths, follow_links: files.follows_links },
+                    sources: Sources { paths, follow_links: files.follows_links, ..Sources::default() },
                     record: record::new_origin(String::new(), files.each.clone(), record::variables(&intent)),
                     ..JobDraft::default()
                 };

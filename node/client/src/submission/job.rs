@@ -47,6 +47,8 @@ pub struct Job {
     pub image: Option<String>,
     /// Whether the command is passed to the image's entrypoint.
     pub uses_entrypoint: bool,
+    /// Whether it runs as root, instead of the image's user.
+    pub runs_as_root: bool,
     pub variables: BTreeMap<String, String>,
     pub packages: PackageChoice,
     pub setup: Option<String>,
@@ -140,6 +142,7 @@ impl Job {
             name: None,
             image: None,
             uses_entrypoint: false,
+            runs_as_root: false,
             variables: BTreeMap::new(),
             packages: PackageChoice::OfProject,
             setup: None,
@@ -298,6 +301,7 @@ impl Job {
         for container in workload.make_pod().into_iter().flat_map(|pod| &mut pod.containers) {
             let words = if self.uses_entrypoint { &mut container.args } else { &mut container.command };
             words.clone_from(&command);
+            container.user = self.runs_as_root.then_some(0);
         }
         workload
     }

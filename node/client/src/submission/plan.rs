@@ -128,7 +128,7 @@ impl JobPlan {
         // One question covers both.
         let (mut mounts, listing) = with_decisions(user, |undecided| {
             let listing = list_input(&draft, folder, &sweep_outs, undecided);
-            Ok((Mounts::list(&draft.mounts, draft.sources.follow_links, undecided)?, listing?))
+            Ok((Mounts::list(&draft.mounts, &draft.sources, undecided)?, listing?))
         })?;
         if let Some(comparison) = &draft.comparison {
             mounts.repeat_packages(&comparison.recorded.origin);

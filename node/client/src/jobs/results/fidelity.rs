@@ -186,7 +186,7 @@ fn compare(seed: u64) {
     let values: Vec<String> = (0..count).map(|_| (0..3).map(|_| *VALUES.choose(random).unwrap()).collect()).collect();
 
     let listing =
-        Sources { paths: vec![at("project")], follow_links: false }.list(&at(""), &[], &Silent).unwrap().unwrap();
+        Sources { paths: vec![at("project")], ..Sources::default() }.list(&at(""), &[], &Silent).unwrap().unwrap();
     fs::create_dir(at("input")).unwrap();
     for (number, files) in listing.files.chunks(random.random_range(3..30)).enumerate() {
         let archive = File::create(at(&format!("input/{number:03}.tar"))).unwrap();

@@ -201,7 +201,8 @@ fn check(seed: u64) -> bool {
     let rules = fs::read_to_string(project.join(".tomboloignore")).unwrap();
     let case = format!("seed {seed}, --out {text}, {count} tasks, follows links: {follow_links}\n{rules}{script}");
 
-    let listed = Sources { paths: vec![project.clone()], follow_links }.list(&project, &[], &Silent);
+    let listed =
+        Sources { paths: vec![project.clone()], follow_links, ..Sources::default() }.list(&project, &[], &Silent);
     assert_eq!(listed.is_ok(), sent.is_some(), "{listed:?}\n{case}");
     let (Ok(Some(listing)), Some(sent)) = (listed, sent) else { return false };
     fs::create_dir(at("input")).unwrap();

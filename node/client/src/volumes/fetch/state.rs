@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use daemon_schema::{LocalMount as Mounted, Volume};
 use durable::SmallFile;
 use kernel::{Digest, IntentId};
@@ -69,9 +69,5 @@ pub(super) fn folder_of(path: &Path) -> anyhow::Result<PathBuf> {
 }
 
 pub(super) fn state_folder() -> anyhow::Result<PathBuf> {
-    let chosen = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
-    let folder = chosen.filter(|path| path.is_absolute());
-    let folder = folder.or_else(|| Some(std::env::home_dir()?.join(".local/state"))).unwrap_or_default();
-    ensure!(folder.is_absolute(), "cannot find your home folder: set HOME");
-    Ok(folder.join("tombolo/mounts"))
+    Ok(crate::state::folder()?.join("mounts"))
 }

@@ -254,6 +254,7 @@ impl RunArgs {
             name: self.name.clone(),
             image: self.image.clone(),
             uses_entrypoint: self.use_entrypoint,
+            runs_as_root: false,
             variables: self.variables.read()?,
             packages: match &self.packages {
                 Some(file) => PackageChoice::File(file.clone()),

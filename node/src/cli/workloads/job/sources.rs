@@ -29,7 +29,7 @@ pub(super) struct SourceArgs {
 
 impl SourceArgs {
     pub(super) fn parsed(&self) -> Sources {
-        Sources { paths: self.paths.clone(), follow_links: self.follow_links }
+        Sources { paths: self.paths.clone(), follow_links: self.follow_links, ..Sources::default() }
     }
 }
 
