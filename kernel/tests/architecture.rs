@@ -170,6 +170,21 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "layout",
         ],
     ),
+    (
+        "tes",
+        &[
+            "kernel",
+            "rear-proto",
+            "system",
+            "archive",
+            "tree",
+            "durable",
+            "layout",
+            "worker",
+            "daemon-schema",
+            "client",
+        ],
+    ),
     ("slurm", &["kernel", "system", "proxying", "durable", "apptainer"]),
     (
         "client",
@@ -197,6 +212,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "client",
             "slurm",
+            "tes",
             "packages",
             "kernel",
             "rear-proto",
@@ -348,6 +364,7 @@ const IO_CRATES: &[&str] = &[
     "virtual-node",
     "daemon",
     "slurm",
+    "tes",
     "client",
     "tombolo",
     "tombolo-sim",
@@ -366,7 +383,7 @@ const NAMED_BY: &[(&str, &[&str])] = &[
     ("tokio*", IO_CRATES),
     ("futures*", IO_CRATES),
     ("kube", &["kubernetes", "memory-cluster", "virtual-node"]),
-    ("axum", &["daemon"]),
+    ("axum", &["daemon", "tes"]),
     ("reqwest", &["daemon", "client", "tombolo"]),
     ("clap*", &["tombolo", "tombolo-sim", "benchmarks"]),
     ("indicatif", &["tombolo", "tombolo-sim"]),
@@ -551,7 +568,7 @@ fn deciders_depend_on_no_runtime_network_or_disk() {
 
 #[test]
 fn the_client_depends_on_no_runtime_transport_or_database() {
-    assert_never_below(&["client"], NEVER_BELOW_CLIENT);
+    assert_never_below(&["client", "tes"], NEVER_BELOW_CLIENT);
 }
 
 /// The crates with the feature `planted`, which defines planted bugs or turns them on for tests.

@@ -86,7 +86,7 @@ use workloads::{
     logs::{self, LogsArgs},
     port, restart, scale,
     submit::{self, SubmitArgs},
-    volume,
+    tes, volume,
     wait::{self, WaitArgs},
 };
 
@@ -183,6 +183,12 @@ enum Command {
     /// The shell is a job, and takes the options of `job run`. When you exit it, the files that you have changed come
     /// back. It survives a lost connection: pass its name with --name to attach again.
     Shell(Box<job::ShellArgs>),
+    /// Run the tasks of WDL and Nextflow workflows as jobs
+    ///
+    /// Serves GA4GH's Task Execution Service (TES) 1.1 to your own programs on this machine, until you press Ctrl-C.
+    /// Its jobs keep running then, and the same command takes them over. `tes config` prints the settings for your
+    /// workflow engine.
+    Tes(Box<tes::TesArgs>),
     /// Install or print the settings that let ssh reach a shell
     ///
     /// The shell called NAME is then the host NAME.tombolo. Printed settings belong at the top of ~/.ssh/config.
@@ -560,6 +566,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         | Command::RunTasks { .. }
         | Command::EnterTask { .. } => Ok(()),
         Command::Shell(args) => Box::pin(job::shell(&global, *args)).await.map_err(exit::OwnError::wrap),
+        Command::Tes(args) => Box::pin(tes::tes(&global, *args)).await,
         Command::SshConfig { install } => job::ssh::configure(&global, install),
         Command::SshProxy { host, key } => job::ssh::proxy(&global, &host, &key).await,
         Command::InPod(command) => in_pod::run(command).await,

@@ -92,6 +92,7 @@ mod start;
 mod states;
 mod story;
 mod support;
+mod tes;
 mod usage;
 mod users;
 mod versions;

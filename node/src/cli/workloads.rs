@@ -18,5 +18,6 @@ pub(super) mod restart;
 pub(super) mod scale;
 mod services;
 pub(super) mod submit;
+pub(super) mod tes;
 pub(super) mod volume;
 pub(super) mod wait;

@@ -27,6 +27,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "job",
             "shell",
             "ssh-config",
+            "tes",
             "ps",
             "queue",
             "intents",

@@ -26,9 +26,13 @@ fn write(command: &Command, page: &mut String) {
     for command in command.get_subcommands().filter(|command| !command.is_hide_set() && command.get_name() != "help") {
         if command.has_subcommands() {
             write(command, page);
-            continue;
+            // Such a command also works on its own.
+            if !command.is_subcommand_negates_reqs_set() {
+                continue;
+            }
         }
         let usage = command.clone().render_usage().to_string();
+        let usage = usage.lines().next().unwrap_or_default();
         let usage = usage.trim_start_matches("Usage: ").split_whitespace().collect::<Vec<_>>().join(" ");
         let name = command.get_bin_name().unwrap_or_default();
         let about = command.get_long_about().or_else(|| command.get_about()).unwrap_or_default().to_string();

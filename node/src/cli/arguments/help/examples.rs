@@ -106,6 +106,13 @@ const EXAMPLES: &[(&str, &[Example])] = &[
         ],
     ),
     (
+        "tes",
+        &[
+            ("Print the configuration for Cromwell", "tes config cromwell"),
+            ("Run tasks on the files in this folder, and on a genome", "tes --folder . --read-only /data/genomes"),
+        ],
+    ),
+    (
         "shell",
         &[
             ("Work in your folder on a machine with a GPU", "shell --name dev --gpu 1 --in ."),
