@@ -120,7 +120,8 @@ fn fill_list(seed: u64) {
     for round in 0..ROUNDS {
         strike(&mut world, &mut rng, round);
         run(&mut world, submission(round, "ana"));
-        if rng.below(4) == 0 {
+        // The auditor would miss the results of a job that gives way after the backup, and returns with the restore.
+        if round > ROUNDS / 2 && rng.below(4) == 0 {
             run(&mut world, Command::Control(id(rng.below(round + 1)), UserCommand::NoteFetched.into()));
         }
     }
