@@ -110,7 +110,7 @@ impl Engine {
         let log = self.docker.logs(name, Some(options)).scan((), |(), entry| future::ready(entry.ok()));
         // Once a container has exited, Podman 4 drops random lines from the streams that follow its log.
         if extent == Extent::StoredAndFuture && !self.profile().is_docker {
-            return while_running(log, move || self.runs(name)).left_stream();
+            return Box::pin(while_running(log, move || self.runs(name))).left_stream();
         }
         log.right_stream()
     }
