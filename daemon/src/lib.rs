@@ -16,7 +16,7 @@
 //! | `port_mapping.rs` | keeps a node that only borrows from asking its router for a port |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
-//! | `old_files.rs` | imports the files in which earlier versions kept the state of contracts |
+//! | `old_files.rs` | imports the files in which earlier versions kept state that is now in the ledger |
 //! | `audit.rs`, `archive.rs` | verifies and compares ledgers; moves ended contracts to files |
 //!
 //! Each of the other crates only uses those above it in this table.

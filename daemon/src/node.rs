@@ -148,6 +148,8 @@ impl RunningNode {
             let id = signer.id();
             let (domain, role, promotion) = membership(config, &signer, &rows, run.clock.now())?;
             let identity = Identity { signer: signer.clone(), domain: domain.key, role };
+            let imported = platform.old_files.rows.clone();
+            rows.extend(imported.iter().cloned().map(Into::into));
             let mut agent = Agent::new(config.agent(), identity, Rng::from_seed(platform.seed));
             for table in Table::ALL {
                 for (key, value) in rows.iter(table.into()) {
@@ -157,8 +159,6 @@ impl RunningNode {
                 }
             }
             let (epoch, row) = epoch::next(&rows, run.number, run.clock.now())?;
-            let imported = platform.old_files.rows.clone();
-            rows.extend(imported.iter().cloned().map(Into::into));
             let (agent_handle, inbox) = host::channel();
             let maps = StoredMaps { rows: &rows, signer: &signer, agent: &agent_handle };
             let sold_accounts = maps.open(Prefix::ACCOUNTS)?;
