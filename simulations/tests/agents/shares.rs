@@ -125,6 +125,8 @@ fn fill_list(seed: u64) {
             run(&mut world, Command::Control(id(rng.below(round + 1)), UserCommand::NoteFetched.into()));
         }
     }
+    // She takes the place of the job that she may have fetched last.
+    run(&mut world, submission(ROUNDS + 2, "ana"));
     assert_eq!(run(&mut world, submission(ROUNDS, "ben")), Some(Ok(())), "ana has left no room");
     assert_eq!(run(&mut world, submission(ROUNDS + 1, "ana")), Some(Err(Code::QuotaExceeded)));
 }
