@@ -60,7 +60,7 @@ impl Folders {
         while let Some(path) = rest.pop() {
             let metadata = path.symlink_metadata().with_context(|| unreadable(&path))?;
             if metadata.is_symlink() {
-                // A dangling link travels as it is.
+                // A dangling link is uploaded as it is.
                 if path.exists() {
                     rest.push(self.readable(&path)?);
                 }

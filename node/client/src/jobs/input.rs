@@ -28,7 +28,7 @@ pub struct Sources {
     /// Each is `SOURCE[:PATH]`.
     pub paths: Vec<PathBuf>,
     pub follow_links: bool,
-    /// Whether these folders, and the job's mounts, travel with their hidden files and caches.
+    /// Whether these folders, and the job's mounts, are uploaded with their hidden files and caches.
     pub whole_folders: bool,
 }
 

@@ -205,7 +205,7 @@ impl<'a> Walk<'a> {
         Self { following: Following::Permitted(permitted), ..Self::new(Purpose::Container, false, undecided) }
     }
 
-    /// Makes hidden files and caches travel too. Credentials and version control then need a decision.
+    /// Includes hidden files and caches too. Credentials and version control then need a decision.
     pub(crate) const fn with_whole_folders(mut self) -> Self {
         self.rules.whole_folders = true;
         self

@@ -74,7 +74,7 @@ pub(crate) fn has_ended(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_some() || has_finished(pod)
 }
 
-/// Returns whether all containers of a pod have exited for good.
+/// Returns whether all containers of a pod have exited, and none will restart.
 pub(super) fn has_finished(pod: &Pod) -> bool {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     matches!(phase, Some("Succeeded" | "Failed"))
